@@ -10,8 +10,8 @@
 namespace stepcast {
 namespace {
 
-/// From this ratio on, a run is not called "as predicted", whatever its interval. It is a
-/// convention.
+/// From this factor on, a difference in either direction needs an explanation, whatever the
+/// interval. It is a convention.
 constexpr double kLargeRatio = 1.5;
 
 double byte_count(Bytes size) { return static_cast<double>(size.value()); }
@@ -131,9 +131,10 @@ std::string verdict_headline(const Verdict& verdict) {
       (time != Outcome::kInside || memory == Outcome::kInside)) {
     const std::string figures = measured_time_text(*verdict.time) + " per step" +
                                 against_prediction(*verdict.time, judged_time_unit(*verdict.time));
-    return is_inconclusive(verdict)
+    const Outcome stated = verdict.stated_time_outcome();
+    return stated == Outcome::kInside && is_inconclusive(verdict)
                ? "Inconclusive: " + figures + ", but inside its wide interval."
-               : kTimes[static_cast<std::size_t>(time)] + (": " + figures) + ".";
+               : kTimes[static_cast<std::size_t>(stated)] + (": " + figures) + ".";
   }
   if (!verdict.memory || verdict.partial_memory != PartialMemory::kNo)
     return "No verdict: the run has no measurement that is comparable with the prediction.";

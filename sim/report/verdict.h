@@ -14,6 +14,10 @@ namespace stepcast {
 
 enum class Outcome : std::uint8_t { kInside, kAbove, kBelow };
 
+/// A step that takes over this many times its expected time is slow, however wide its interval is.
+/// tools/manual/validating-a-run.md has the rates of detection and of false alarms.
+inline constexpr double kSlowRatio = 1.15;
+
 /// A measured value with its prediction and the 90 % interval, in seconds or in bytes.
 struct JudgedValue {
   double measured = 0, predicted = 0, low = 0, high = 0;
@@ -39,6 +43,9 @@ struct Verdict {
   bool is_inside() const {
     return time_outcome() == Outcome::kInside && memory_outcome() == Outcome::kInside;
   }
+  bool is_slow() const { return time && time->ratio() > kSlowRatio; }
+  /// Returns the outcome that texts state. Checks and released JSON keys use time_outcome().
+  Outcome stated_time_outcome() const { return is_slow() ? Outcome::kAbove : time_outcome(); }
 };
 
 /// Judges `measured` against `report`, which must not have been corrected by that run. A report of

@@ -115,14 +115,15 @@ TEST_F(Diagnose, LeadsWithTheVerdictThatPredictGivesForTheTracedStep) {
                    "--measured", std::to_string(step) + "s"})
           .out;
   const std::string headline = answer.substr(0, answer.find('\n'));
-  ASSERT_TRUE(headline.starts_with("As predicted: 600 ms")) << answer;
+  ASSERT_TRUE(headline.starts_with("Slower than predicted: 600 ms")) << answer;
 
   const ProgramRun run = diagnose({"traces", "--scenario", "run.json", "--report", "page.html",
                                    "--fail-if", "outside", "--tolerance", "0%"});
   EXPECT_EQ(run.exit_code, 8) << run.err;
   EXPECT_TRUE(run.out.starts_with(headline)) << run.out;
-  EXPECT_NE(read_text_file(folder_.path("page.html"), 1 << 20).find("<h1>As predicted: 600"),
-            std::string::npos);
+  EXPECT_NE(
+      read_text_file(folder_.path("page.html"), 1 << 20).find("<h1>Slower than predicted: 600"),
+      std::string::npos);
   const JsonValue root = document({"traces", "--scenario", "run.json", "--fail-if", "outside"});
   EXPECT_EQ(figure(root.member("verdicts")->elements().at(0), "time", "measured_s"), step);
 }

@@ -108,7 +108,8 @@ class OneFigure(Case):
 
 class Answers(Case):
     def test_the_verdict_heads_the_text_and_the_page(self) -> None:
-        for factor, headline in ((1, "As predicted"), (2.2, "Slower than predicted"), (0.6, "Faster than predicted")):
+        for factor, headline in ((1.14, "As predicted"), (1.16, "Slower than predicted"),
+                                 (2.2, "Slower than predicted"), (0.6, "Faster than predicted")):
             self.write("<b>.log", loop_log(30 * [factor * self.time]))
             for command in ("predict", "validate"):
                 run = self.stepcast(f"{command} job.json --measured '<b>.log' --report page.html")
@@ -117,6 +118,15 @@ class Answers(Case):
                 page = (self.folder / "page.html").read_text()
                 self.assertRegex(page, f"<h1[^>]*>{headline}: ")
                 self.assertNotIn("<b>.log", page)
+
+    def test_a_slow_run_inside_the_interval_states_its_loss_and_causes_but_passes(self) -> None:
+        line = f"predict job.json --measured {1.25 * self.time}s --fail-if slower"
+        self.assertRegex(self.stepcast(line).stdout, r"lost +3.2 of 16 GPUs, .* USD per hour; \d+ % of published")
+        run = self.verdict(line)
+        self.assertEqual((run["inside"], run["time"]["outcome"], run["no_fault"]["code"]), (True, "inside", "model"))
+        self.assertTrue(run["causes"])
+        self.assertAlmostEqual(run["lost"]["per_hour_usd"], self.blind["rent_per_step_usd"] * 3600 / self.time / 5, 3)
+        self.assertNotIn("lost", self.verdict(f"predict job.json --measured {1.14 * self.time}s"))
 
     def test_a_slow_log_of_the_imported_job_is_judged_beside_its_good_run(self) -> None:
         self.write("run.sh", SCRIPT)

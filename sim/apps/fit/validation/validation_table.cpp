@@ -68,8 +68,8 @@ std::string seconds(const std::optional<double>& value) {
   return value ? printed("%.4g s", *value) : "-";
 }
 
-/// Returns a paragraph that counts the verdicts on the step times and names the first runs outside
-/// their intervals, or "" if there are none.
+/// Returns a paragraph that counts the verdicts on the step times and names the first runs that
+/// are not as predicted, or "" if there are none.
 std::string verdict_paragraph(const Validation& v) {
   constexpr std::int64_t kMaxNamed = 3;
   std::map<Outcome, std::int64_t> counts;
@@ -78,8 +78,9 @@ std::string verdict_paragraph(const Validation& v) {
   for (const RowAnswer& row : v.answers) {
     if (!row.verdict || !row.verdict->time) continue;
     ++timed;
-    ++counts[row.verdict->time_outcome()];
-    if (row.verdict->time_outcome() != Outcome::kInside && ++outside <= kMaxNamed)
+    const Outcome outcome = row.verdict->stated_time_outcome();
+    ++counts[outcome];
+    if (outcome != Outcome::kInside && ++outside <= kMaxNamed)
       named += "  " + row.id + ": " + time_verdict_text(*row.verdict->time) + "\n";
   }
   if (timed == 0) return "";

@@ -11,7 +11,9 @@
 #include "sim/base/printed.h"
 #include "sim/base/text/human_text.h"
 #include "sim/base/text/shown_unit.h"
+#include "sim/frameworks/accelerate_rules.h"
 #include "sim/report/answer_parts.h"
+#include "sim/report/owned_cost.h"
 #include "sim/report/report_document.h"
 #include "sim/report/step_answer.h"
 #include "sim/topology/device_labels.h"
@@ -99,6 +101,44 @@ void add_verdict_title(Document& document, std::span<const Assessment> all) {
   document.subtitle(sustained_text(all.front()));
 }
 
+/// The cost of a slow run, compared with its prediction.
+struct SlowRunLoss {
+  double gpus = 0;
+  Dollars per_hour = {};  ///< 0 if the cluster has no price
+  /// The share of published runs that exceed their simulation by at least the same factor.
+  double published_share = 0;
+};
+
+std::optional<SlowRunLoss> slow_run_loss(const Assessment& assessment) {
+  const Verdict& verdict = assessment.decisive_verdict();
+  if (verdict.stated_time_outcome() != Outcome::kAbove) return std::nullopt;
+  const Report& report = assessment.run->report;
+  const double ratio = verdict.time->ratio(), lost = 1 - 1 / ratio;
+  double timed = 0, slower = 0;
+  for (const Observation& run : shipped_runs()) {
+    if (run.time_ratio > 0) ++timed;
+    if (run.time_ratio >= ratio) ++slower;
+  }
+  const auto owned = owned_cost(assessment.run->scenario, report);
+  const Dollars per_step = owned ? owned->per_step : report.rent_per_step;
+  return SlowRunLoss{.gpus = lost * report.regime.gpus,
+                     .per_hour = per_step * (lost * (Seconds(3600) / report.expected_step_time)),
+                     .published_share = slower / timed};
+}
+
+std::string slow_run_text(const SlowRunLoss& loss, const MeasuredRun& run) {
+  const bool is_on_cpus = runs_on_cpus(run.scenario);
+  std::string text =
+      (loss.gpus < 10 ? printed("%.2g", loss.gpus) : with_thousands(std::round(loss.gpus))) +
+      " of " + counted(run.scenario.num_gpus, is_on_cpus ? "device" : "GPU");
+  if (loss.per_hour > Dollars(0)) text += ", " + money_text(loss.per_hour) + " per hour";
+  // Published runs are on GPUs, and are predicted without a baseline of their own.
+  if (is_on_cpus || run.report.evidence.own_runs > 0) return text;
+  return text + "; " +
+         (loss.published_share < 0.01 ? "<1" : printed("%.0f", 100 * loss.published_share)) +
+         " % of published runs lose as much";
+}
+
 void add_verdict_lines(Document& document, const Assessment& assessment) {
   const Verdict& verdict = assessment.verdict;
   const MeasuredRun& run = *assessment.run;
@@ -106,6 +146,8 @@ void add_verdict_lines(Document& document, const Assessment& assessment) {
     document.line(
         assessment.sustained ? "median step" : "step time",
         interval_line(*verdict.time, unit_of_step(Seconds(verdict.time->predicted)), "measured"));
+  if (const auto loss = slow_run_loss(assessment))
+    document.optional(Need::kHigh).line("lost", slow_run_text(*loss, run));
   if (verdict.memory)
     document.line("memory", memory_line(verdict));
   else if (run.report.facts->has_memory)
@@ -229,7 +271,9 @@ Document judged_step_document(const Scenario& scenario, const Report& report,
   const Assessment& first = all.front();
   const bool is_corrected = report.expected_step_time != first.run->report.expected_step_time;
   // A prediction that has learned from a faulty run is of little use until the fault is found.
-  if (is_corrected && (!first.causes || detail != Detail::kUsual))
+  const bool is_faulty = first.causes && (!first.decisive_verdict().is_inside() ||
+                                          !first.failure.empty() || first.sustained);
+  if (is_corrected && (!is_faulty || detail != Detail::kUsual))
     more.emplace(more.begin(), "corrected",
                  expected_step_text(report) + ", after learning from your runs");
   Document document = verdict_document(all, detail, more);
@@ -277,6 +321,14 @@ void write_assessments(JsonWriter& json, std::span<const Assessment> all) {
       json.key("sustained");
       json.begin_object();
       write_verdict_figures(json, {.time = one.sustained->time});
+      json.end_object();
+    }
+    if (const auto loss = slow_run_loss(one)) {
+      json.key("lost");
+      json.begin_object(JsonWriter::Layout::kOneLine);
+      json.member("gpus", loss->gpus);
+      json.member("per_hour_usd", loss->per_hour.value());
+      json.member("published_share", loss->published_share);
       json.end_object();
     }
     write_remedies(json, one.better);

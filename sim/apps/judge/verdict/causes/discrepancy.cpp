@@ -35,7 +35,8 @@ Discrepancy::Discrepancy(const MeasuredRun& run) : run_(run), verdict_(run.verdi
     }
   }
   const bool time_differs = before_ || verdict_.time_outcome() != Outcome::kInside;
-  is_about_memory_ = !verdict_.time || verdict_.out_of_memory || (!time_differs && is_outside());
+  is_about_memory_ =
+      !verdict_.time || verdict_.out_of_memory || (!time_differs && !verdict_.is_inside());
 
   constexpr std::int64_t kFewestReports = 8;
   std::vector<double> times, steps;

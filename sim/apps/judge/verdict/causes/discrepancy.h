@@ -20,8 +20,8 @@ class Discrepancy {
   /// Returns the step time before a slowdown that begins midway.
   std::optional<Seconds> before() const { return before_; }
   bool is_about_memory() const { return is_about_memory_; }
-  /// Returns whether the run is outside its interval or slows down.
-  bool is_outside() const { return before_ || !verdict_.is_inside(); }
+  /// Returns whether the run is outside its interval, is slow, or slows down.
+  bool is_outside() const { return before_ || !verdict_.is_inside() || verdict_.is_slow(); }
   /// Returns the factor to explain, of the time or of the memory.
   double ratio() const;
   /// Returns the factor that a fault must reach to bring the run into its interval.

@@ -1,0 +1,47 @@
+// Scores thresholds on published runs, and prints the rates of tools/manual/validating-a-run.md.
+#include "sim/report/verdict.h"
+
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <iostream>
+
+#include "sim/base/printed.h"
+
+namespace stepcast {
+namespace {
+
+TEST(PublishedRates, FewRunsThatWasteAThirdOfTheirGpusAreAsPredicted) {
+  std::vector<JudgedValue> runs, blind;
+  for (const Observation& run : shipped_runs()) {
+    if (run.time_ratio == 0) continue;
+    const Correction time = weigh_evidence(run.regime, {}).time;  // without the run's team
+    runs.push_back({run.time_ratio, time.factor, time.range.front(), time.range.back()});
+    if (run.first_commit == "37ee813f" || run.first_commit == "c21a57d5")  // 0.6 and 0.7
+      blind.emplace_back(runs.back()).measured = run.first_ratio * time.factor;
+  }
+  const auto percent = [](const std::vector<JudgedValue>& all, double factor, const auto& counts) {
+    const auto count = std::ranges::count_if(all, [&](JudgedValue time) {
+      time.measured *= factor;
+      return counts(time);
+    });
+    return 100 * static_cast<double>(count) / static_cast<double>(all.size());
+  };
+  const auto print_rates = [&](const char* name, const auto& counts) {
+    std::cout << printed("%s: %.1f %% of %zu runs, %.1f %% at 1.5 times; blind %.1f and %.1f %%\n",
+                         name, percent(runs, 1, counts), runs.size(), percent(runs, 1.5, counts),
+                         percent(blind, 1, counts), percent(blind, 1.5, counts));
+  };
+  const auto is_as_predicted = [](const JudgedValue& time) {
+    return verdict_headline({.time = time}).starts_with("As predicted");
+  };
+  print_rates("As predicted", is_as_predicted);
+  print_rates("above the interval",
+              [](const JudgedValue& time) { return time.measured > time.high; });
+  print_rates("over 25 %", [](const JudgedValue& time) { return time.ratio() > 1.25; });
+  print_rates("over 15 %", [](const JudgedValue& time) { return time.ratio() > 1.15; });
+  EXPECT_LE(percent(runs, 1.5, is_as_predicted), 10);
+}
+
+}  // namespace
+}  // namespace stepcast
