@@ -22,6 +22,9 @@ constexpr double kRepeatSigma = 0.025;
 /// of an error term falls to 1 / e. kNearbyDistance applies to ErrorScope::kNearby and kLayer, and
 /// kSameRunDistance to ErrorScope::kRun. Both are tuning choices.
 constexpr double kNearbyDistance = 1.5, kSameRunDistance = 0.02;
+/// The moved_share() at which the correlation of a term that follows the bottleneck falls to 1 / e.
+/// Of 0.25, 0.4, 0.7, 1 and infinity, it gives the published runs the highest likelihood.
+constexpr double kBottleneckReach = 0.4;
 /// The error ln(measured / simulated) of a published run is clamped to this magnitude, a factor of
 /// 1.65. Larger errors mostly come from settings that the publication omits.
 constexpr double kLargestPublishedError = 0.5;
@@ -70,17 +73,6 @@ double spaced_factor(int i, int count, double largest) {
 double odds_of(double log_odds) {
   constexpr double kMaxLogOdds = 600;
   return exponential(std::clamp(log_odds, -kMaxLogOdds, kMaxLogOdds));
-}
-
-/// Returns the fraction of an outlier run's prediction error that carries over to another run.
-/// `from` is the outlier's configuration, and `to` is the other run's. The fraction decays as a
-/// Gaussian of the distance between the two configurations.
-double reach_of_exception(const RegimePoint& from, const RegimePoint& to) {
-  /// Beyond this distance the result is treated as 0, because exp(-6^2) is about the rounding error
-  /// of a double.
-  constexpr double kFarthest = 6;
-  const double distance = from.distance_to(to) / kExceptionDistance;
-  return distance > kFarthest ? 0 : exponential(-distance * distance);
 }
 
 /// Returns the dot product of `a` and the first a.size() elements of `b`.
@@ -133,6 +125,19 @@ struct ErrorModel::Run {
   /// The run's row of X (error_model.h) as (column, weight) pairs: its weights for the constants
   /// that all teams share, which are learned from published runs.
   std::vector<std::pair<std::size_t, double>> shared = {};
+
+  double bottleneck_correlation(const Run& other) const {
+    return exponential(-moved_share(*regime, *other.regime) / kBottleneckReach);
+  }
+  /// Returns the fraction of this run's error that carries over to `other` if this run is an
+  /// outlier. It decays as a Gaussian of their distance, and as their bottlenecks differ.
+  double reach_of_exception(const Run& other) const {
+    // Beyond this distance the result is 0, because exp(-6^2) is about a double's rounding error.
+    constexpr double kFarthest = 6;
+    const double distance = point.distance_to(other.point) / kExceptionDistance;
+    if (distance > kFarthest) return 0;
+    return exponential(-distance * distance) * bottleneck_correlation(other);
+  }
 };
 
 /// Conditions the Gaussian process on the user's runs (step 3 in error_model.h).
@@ -152,7 +157,7 @@ class ErrorModel::OwnRuns {
   /// terms. explanations_[0] is the baseline, which assumes neither.
   struct Explanation {
     const Slowdown* slowdown = nullptr;
-    const RegimePoint* exception = nullptr;
+    const Run* exception = nullptr;
     double factor = 1;
     /// The errors that this hypothesis leaves unexplained: each run's error minus its prior mean
     /// and minus shift(). They are whitened (decorrelated and scaled; see error_model.h).
@@ -162,7 +167,7 @@ class ErrorModel::OwnRuns {
     /// Returns how much of the error of `run` this hypothesis attributes to its slowdown or
     /// outlier.
     double shift(const Run& run) const {
-      if (exception) return natural_log(factor) * reach_of_exception(*exception, run.point);
+      if (exception) return natural_log(factor) * exception->reach_of_exception(run);
       return slowdown ? natural_log(slowdown->step_factor(*run.regime, factor)) : 0;
     }
     /// Returns the factor by which to multiply the predicted variance: (v + r' C^-1 r) / (v + n),
@@ -187,8 +192,7 @@ class ErrorModel::OwnRuns {
     is_sweep_ = has_three_regimes();
     explanations_.front().weight += odds_if_regular(surprises_);
     for (const Slowdown& slowdown : model.slowdowns_) add_slowdowns(slowdown);
-    for (std::size_t run = 0; run < surprises_.size(); ++run)
-      add_exceptions(entries_[run].run.point);
+    for (std::size_t run = 0; run < surprises_.size(); ++run) add_exceptions(entries_[run].run);
   }
 
   Entry entry_of(const Regime& regime) const {
@@ -284,23 +288,23 @@ class ErrorModel::OwnRuns {
     }
   }
 
-  /// Evaluates the hypothesis that the user's run with the configuration `point` is an outlier.
+  /// Evaluates the hypothesis that the user's run `outlier` is an outlier.
   /// Each candidate factor by which it may be slower or faster than predicted is a separate
   /// hypothesis.
-  void add_exceptions(const RegimePoint& point) {
+  void add_exceptions(const Run& outlier) {
     Vector reach;
     double others = 0;
     for (std::size_t run = 0; run < surprises_.size(); ++run) {
-      const RegimePoint& other = entries_[run].run.point;
-      reach.push_back(reach_of_exception(point, other));
-      if (point.distance_to(other) > kSameRunDistance) others += reach.back();
+      const Run& other = entries_[run].run;
+      reach.push_back(outlier.reach_of_exception(other));
+      if (outlier.point.distance_to(other.point) > kSameRunDistance) others += reach.back();
     }
     const double chance = exponential(natural_log(kSharedExceptionChance) * others);
     reach = solved(factor_, std::move(reach));
     for (const auto& [sign, largest, weight] : kExceptions)
       for (int i = 0; i < kExceptionFactors; ++i) {
         const double shift = sign * natural_log(spaced_factor(i, kExceptionFactors, largest));
-        Explanation explanation{.exception = &point,
+        Explanation explanation{.exception = &outlier,
                                 .factor = exponential(shift),
                                 .surprises = explanations_.front().surprises};
         for (std::size_t run = 0; run < reach.size(); ++run)
@@ -446,10 +450,12 @@ double ErrorModel::team_covariance(const Run& a, const Run& b, std::optional<Unk
   // How strongly an error term is correlated between the two runs, for each ErrorScope. For
   // example, a term with the scope kFramework is shared by runs of the same framework.
   const double by_scope[] = {1, framework, gpu, 1, framework * gpu, cluster, nearby, layer, run};
+  const double bottleneck = a.bottleneck_correlation(b);
   double sum = 0;
   for (std::size_t term = 0; term < terms_.size(); ++term)
     if (!only || terms_[term].unknown == *only)
       sum += a.weights[term] * b.weights[term] *
+             (terms_[term].follows_bottleneck ? bottleneck : 1) *
              by_scope[static_cast<std::size_t>(terms_[term].scope)];
   return sum;
 }

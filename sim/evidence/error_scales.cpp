@@ -62,14 +62,20 @@ std::vector<double> fitted_sigmas(ErrorTerms terms, Ratio ratio,
   return sigmas;
 }
 
-/// Returns the standardized error of `run`: ln(run.*scored) divided by its predicted standard
-/// deviation. The error model that predicts this deviation is fitted without any runs from the team
-/// that published `run`.
-double standardized(const Observation& run, Ratio scored, ErrorTerms terms,
-                    const std::vector<double>& sigmas, Ratio ratio,
-                    std::span<const Observation> runs) {
-  const ErrorModel model(terms, sigmas, ratio, without_team(runs, team_of(run.name)));
-  return natural_log(run.*scored) / model.forecast(run.regime, {}).all.sigma;
+/// Returns the error ln(run.*scored) of each run that has one, with the sigma that a model of
+/// `ratio` gives it without the runs of its team.
+std::vector<HeldOutError> held_out_errors(Ratio scored, ErrorTerms terms,
+                                          const std::vector<double>& sigmas, Ratio ratio,
+                                          std::span<const Observation> runs) {
+  std::vector<HeldOutError> errors;
+  std::optional<ErrorModel> model;
+  for (const Observation& run : runs) {
+    if (run.*scored <= 0) continue;
+    if (!model || team_of(errors.back().run->name) != team_of(run.name))
+      model.emplace(terms, sigmas, ratio, without_team(runs, team_of(run.name)));
+    errors.push_back({&run, natural_log(run.*scored), model->forecast(run.regime, {}).all.sigma});
+  }
+  return errors;
 }
 
 void require_enough(const std::vector<double>& errors, const char* what) {
@@ -90,20 +96,28 @@ double median_size(std::vector<double> errors) {
   return median(errors);
 }
 
-/// Returns the standardized error of the first prediction for each run, made before stepcast was
-/// tuned to that run. These predictions come from several versions of stepcast, some with defects
-/// that the version `commit` no longer has. Each version's errors are therefore scaled to the same
-/// median magnitude as the errors of `commit`.
-std::vector<double> first_errors(const std::vector<double>& sigmas,
-                                 std::span<const Observation> runs, std::string_view commit) {
+/// Returns the negative log-likelihood of `errors`, up to a constant, for a Laplace distribution
+/// whose scale is the best multiple of the stated sigma. Outliers move such a fit little.
+double width_loss(std::span<const HeldOutError> errors, const TimeWidths& widths) {
+  double sizes = 0, log_sigmas = 0;
+  for (const HeldOutError& one : errors) {
+    const double sigma = widths.stated_sigma(one.sigma);
+    sizes += std::abs(one.error) / sigma;
+    log_sigmas += natural_log(sigma);
+  }
+  return static_cast<double>(errors.size()) * natural_log(sizes) + log_sigmas;
+}
+
+/// Divides each error by its stated sigma. Older versions had defects that the `recent` ones lack,
+/// so each version's errors are also scaled to the largest median magnitude of a recent one.
+std::vector<double> standardized(std::span<const HeldOutError> first, const TimeWidths& widths,
+                                 std::span<const std::string> recent) {
   std::map<std::string_view, std::vector<double>> by_commit;
-  for (const Observation& run : runs)
-    if (run.first_ratio > 0)
-      by_commit[run.first_commit].push_back(standardized(run, &Observation::first_ratio,
-                                                         time_error_terms(), sigmas,
-                                                         &Observation::time_ratio, runs));
-  require_enough(by_commit[commit], "a first error of one commit");
-  const double level = median_size(by_commit[commit]);
+  for (const HeldOutError& one : first)
+    by_commit[one.run->first_commit].push_back(one.error / widths.stated_sigma(one.sigma));
+  double level = 0;
+  for (const auto& [version, errors] : by_commit)
+    if (std::ranges::count(recent, version) > 0) level = std::max(level, median_size(errors));
   std::vector<double> all;
   for (const auto& [version, errors] : by_commit)
     if (const double size = median_size(errors); size > 0)
@@ -114,10 +128,9 @@ std::vector<double> first_errors(const std::vector<double>& sigmas,
 std::vector<double> memory_errors(const std::vector<double>& sigmas,
                                   std::span<const Observation> runs) {
   std::vector<double> errors;
-  for (const Observation& run : runs)
-    if (run.memory_ratio > 0)
-      errors.push_back(standardized(run, &Observation::memory_ratio, memory_error_terms(), sigmas,
-                                    &Observation::memory_ratio, runs));
+  const Ratio ratio = &Observation::memory_ratio;
+  for (const HeldOutError& one : held_out_errors(ratio, memory_error_terms(), sigmas, ratio, runs))
+    errors.push_back(one.error / one.sigma);
   require_enough(errors, "a peak memory");
   return errors;
 }
@@ -148,18 +161,49 @@ void read_scales(const JsonValue& root, const char* key, ErrorTerms terms,
 
 }  // namespace
 
-ErrorScales fit_error_scales(std::span<const Observation> runs, std::string_view commit) {
+double TimeWidths::stated_sigma(double model_sigma) const {
+  return std::sqrt((1 - common_share) * model_sigma * model_sigma +
+                   common_share * median_sigma * median_sigma);
+}
+
+std::vector<HeldOutError> first_errors_of(std::span<const Observation> runs,
+                                          const std::vector<double>& time_sigmas) {
+  return held_out_errors(&Observation::first_ratio, time_error_terms(), time_sigmas,
+                         &Observation::time_ratio, runs);
+}
+
+TimeWidths fit_time_widths(std::span<const HeldOutError> errors,
+                           std::span<const std::string> recent) {
+  std::vector<HeldOutError> newest;
+  std::vector<double> sigmas;
+  for (const HeldOutError& one : errors)
+    if (std::ranges::count(recent, one.run->first_commit) > 0) {
+      newest.push_back(one);
+      sigmas.push_back(one.sigma);
+    }
+  require_enough(sigmas, "a first error of one commit");
+  TimeWidths widths{.median_sigma = rounded(median(sigmas))};
+  for (int percent = 5; percent < 100; percent += 5) {
+    const TimeWidths other{.common_share = percent / 100.0, .median_sigma = widths.median_sigma};
+    if (width_loss(newest, other) < width_loss(newest, widths)) widths = other;
+  }
+  const std::vector<double> scores = standardized(errors, widths, recent);
+  const Percentiles ends = percentiles_of(scores);
+  // Subtract the median error from the quartiles, so that the expected step time always lies
+  // between them.
+  const double bias = median(scores);
+  widths.percentiles = {std::min(ends[0], kNormalPercentiles.front()), rounded(ends[1] - bias),
+                        rounded(ends[2] - bias), std::max(ends[3], kNormalPercentiles.back())};
+  return widths;
+}
+
+ErrorScales fit_error_scales(std::span<const Observation> runs,
+                             std::span<const std::string> recent) {
   const ErrorTerms time = time_error_terms(), memory = memory_error_terms();
   ErrorScales scales{};
   scales.time_sigmas = fitted_sigmas(time, &Observation::time_ratio, runs);
   scales.memory_sigmas = fitted_sigmas(memory, &Observation::memory_ratio, runs);
-  const std::vector<double> errors = first_errors(scales.time_sigmas, runs, commit);
-  const Percentiles ends = percentiles_of(errors);
-  // Subtract the median error from the quartiles, so that the expected step time always lies
-  // between them.
-  const double bias = median(errors);
-  scales.time_percentiles = {std::min(ends[0], kNormalPercentiles.front()), rounded(ends[1] - bias),
-                             rounded(ends[2] - bias), std::max(ends[3], kNormalPercentiles.back())};
+  scales.time_widths = fit_time_widths(first_errors_of(runs, scales.time_sigmas), recent);
   scales.memory_percentiles = percentiles_of(memory_errors(scales.memory_sigmas, runs));
   return scales;
 }
@@ -167,7 +211,10 @@ ErrorScales fit_error_scales(std::span<const Observation> runs, std::string_view
 std::string to_json(const ErrorScales& scales) {
   JsonWriter json;
   json.begin_object();
-  write_scales(json, "time", time_error_terms(), scales.time_sigmas, scales.time_percentiles);
+  write_scales(json, "time", time_error_terms(), scales.time_sigmas,
+               scales.time_widths.percentiles);
+  json.member("time_common_share", scales.time_widths.common_share);
+  json.member("time_median_sigma", scales.time_widths.median_sigma);
   write_scales(json, "memory", memory_error_terms(), scales.memory_sigmas,
                scales.memory_percentiles);
   json.end_object();
@@ -176,7 +223,12 @@ std::string to_json(const ErrorScales& scales) {
 
 ErrorScales read_error_scales(const JsonValue& root) {
   ErrorScales scales{};
-  read_scales(root, "time", time_error_terms(), scales.time_sigmas, scales.time_percentiles);
+  read_scales(root, "time", time_error_terms(), scales.time_sigmas, scales.time_widths.percentiles);
+  Problems problems;
+  Fields fields(root, problems);
+  scales.time_widths.common_share = fields.number("time_common_share");
+  scales.time_widths.median_sigma = fields.number("time_median_sigma");
+  problems.raise_if_any();
   read_scales(root, "memory", memory_error_terms(), scales.memory_sigmas,
               scales.memory_percentiles);
   return scales;

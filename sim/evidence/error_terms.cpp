@@ -1,6 +1,7 @@
 #include "sim/evidence/error_terms.h"
 
 #include <algorithm>
+#include <cmath>
 
 #include "sim/base/numerics/portable_math.h"
 
@@ -44,6 +45,7 @@ double dispatch_weight(const Regime& regime) {
 
 using enum ErrorScope;
 using enum Unknown;
+constexpr bool kFollowsBottleneck = true;
 
 /// The terms of the error model for the step time. The standard deviations here and in kMemoryTerms
 /// are assumed priors. Predictions use the fitted values in data/scales.json.
@@ -54,22 +56,22 @@ constexpr ErrorTerm kTimeTerms[] = {
     {"framework.offset", kFramework, kKernels, 0.04, whole_step},
     {"framework.experts", kFramework, kExperts, 0.05, weight_of<&Regime::experts>},
     {"gpu.offset", kGpu, kKernels, 0.03, whole_step},
-    {"team.offset", kTeam, kKernels, 0.08, whole_step},
-    {"setup.inputs", kSetup, kKernels, 0.5, weight_of<&Regime::input_sigma>},
+    {"team.offset", kTeam, kKernels, 0.08, whole_step, kFollowsBottleneck},
+    {"setup.inputs", kSetup, kKernels, 0.5, weight_of<&Regime::input_sigma>, kFollowsBottleneck},
     {"setup.gemm", kSetup, kKernels, 0.1, weight_of<&Regime::gemm>},
     {"setup.attention", kSetup, kKernels, 0.2, weight_of<&Regime::attention>},
     {"setup.memory_bound", kSetup, kKernels, 0.2, weight_of<&Regime::memory_bound>},
     {"setup.cpu", kSetup, kCpu, 0.3, cpu_weight},
-    {"setup.experts", kSetup, kExperts, 0.1, weight_of<&Regime::experts>},
+    {"setup.experts", kSetup, kExperts, 0.1, weight_of<&Regime::experts>, kFollowsBottleneck},
     {"setup.dispatch", kSetup, kCpu, 2, dispatch_weight},
     {"cluster.node", kCluster, kNode, 0.3, weight_of<&Regime::node_wait>},
     {"cluster.network", kCluster, kNetwork, 0.3, network_weight},
     {"cluster.scale", kCluster, kNetwork, 0.3, scale_weight},
-    {"layer.offset", kLayer, kKernels, 0.05, whole_step},
-    {"layer.inputs", kLayer, kKernels, 0.3, weight_of<&Regime::input_sigma>},
+    {"layer.offset", kLayer, kKernels, 0.05, whole_step, kFollowsBottleneck},
+    {"layer.inputs", kLayer, kKernels, 0.3, weight_of<&Regime::input_sigma>, kFollowsBottleneck},
     {"layer.cpu", kLayer, kCpu, 0.15, cpu_weight},
-    {"layer.experts", kLayer, kExperts, 0.05, weight_of<&Regime::experts>},
-    {"nearby.offset", kNearby, kKernels, 0.03, whole_step},
+    {"layer.experts", kLayer, kExperts, 0.05, weight_of<&Regime::experts>, kFollowsBottleneck},
+    {"nearby.offset", kNearby, kKernels, 0.03, whole_step, kFollowsBottleneck},
     {"nearby.network", kNearby, kNetwork, 0.15, network_weight},
     {"run.offset", kRun, kKernels, 0.04, whole_step},
     {"run.inputs", kRun, kKernels, 0.3, weight_of<&Regime::input_sigma>},
@@ -120,6 +122,17 @@ double exposure_to(Unknown unknown, const Regime& regime) {
   if (unknown == kNode) return regime.node_wait;
   if (unknown == kNetwork) return network_weight(regime);
   return unknown == kCpu ? cpu_weight(regime) : 1;
+}
+
+double moved_share(const Regime& a, const Regime& b) {
+  // The rest of a step waits for the CPU or for other pipeline stages.
+  double moved = 0, rest = 0;
+  for (const auto part : {&Regime::gemm, &Regime::attention, &Regime::memory_bound,
+                          &Regime::node_wait, &Regime::network_wait}) {
+    moved += std::abs(a.*part - b.*part);
+    rest -= a.*part - b.*part;
+  }
+  return (moved + std::abs(rest)) / 2;
 }
 
 std::span<const Slowdown> time_slowdowns() { return kSlowdowns; }

@@ -47,6 +47,9 @@ struct ErrorTerm {
   /// to measured runs.
   double prior_sigma;
   double (*weight)(const Regime&);
+  /// Whether the term scales the whole step, although its cause is in some part of it. Two runs
+  /// then share it only as far as they spend their time on the same parts (see moved_share()).
+  bool follows_bottleneck = false;
 
   bool is_shared() const { return scope < ErrorScope::kTeam; }
 };
@@ -65,6 +68,10 @@ struct Slowdown {
 /// Returns the sensitivity of the step time to the component `unknown`, as the error terms model
 /// it. If the component is 1 % slower, the step is longer by this many percent.
 double exposure_to(Unknown unknown, const Regime& regime);
+
+/// Returns the share of the step that two runs spend on different parts: 0 if their breakdowns are
+/// equal, and 1 if, for example, one only computes and the other only waits.
+double moved_share(const Regime& a, const Regime& b);
 
 std::span<const Slowdown> time_slowdowns();
 std::span<const ErrorTerm> time_error_terms();

@@ -61,12 +61,13 @@ const ErrorModel& time_model(const Regime& regime, std::span<const Observation> 
       .first->second;
 }
 
-/// Returns the factor by which to scale the standard deviations in `forecast`, normally 1. They are
-/// learned from published runs, so they do not apply if the user has calibrated the cluster and
-/// software. The factor then scales the standard deviation without the user's measured runs to
-/// `regime.input_sigma`, the uncertainty of inputs such as the calibration profiles.
+/// Returns the factor by which to scale the standard deviations in `forecast`. It makes the one
+/// without the user's runs equal to the stated sigma. That is learned from published runs, so if
+/// the user has calibrated the cluster and software, the uncertainty of the inputs applies instead.
 double sigma_scale(const Regime& regime, const ErrorForecast& forecast) {
-  return regime.is_calibrated ? regime.input_sigma / forecast.sigma_without_own_runs : 1;
+  const double sigma = forecast.sigma_without_own_runs;
+  if (regime.is_calibrated) return regime.input_sigma / sigma;
+  return shipped_error_scales().time_widths.stated_sigma(sigma) / sigma;
 }
 
 Correction correction_of(double mean, double sigma, const Percentiles& percentiles) {
@@ -185,7 +186,7 @@ Evidence weigh_evidence(const Regime& regime, std::span<const Observation> own,
   Evidence evidence;
   evidence.time = correction_of(
       forecast.all.mean, scale * forecast.all.sigma,
-      regime.is_calibrated ? kNormalPercentiles : shipped_error_scales().time_percentiles);
+      regime.is_calibrated ? kNormalPercentiles : shipped_error_scales().time_widths.percentiles);
   evidence.time = widened_for(regime, evidence.time);
   // The user's measured runs can constrain the total prediction error more tightly than its
   // components (kernels, network, CPU and so on). Scale the components down, so that their

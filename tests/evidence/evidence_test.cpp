@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <cmath>
 #include <stdexcept>
 
 namespace stepcast {
@@ -48,6 +49,26 @@ TEST(Evidence, PlansOnOneClusterAreToldApartMoreSurelyThanVendors) {
   other_vendor.gpu = other_vendor.cluster = "another vendor's";
   EXPECT_LT(chance_of_better(best, other_plan, 1.1), chance_of_better(best, other_vendor, 1.1));
   EXPECT_NEAR(chance_of_better(best, other_plan, 1), 0.5, 1e-6);
+}
+
+TEST(Evidence, LittleOfARunsErrorCarriesOverToAnotherBottleneck) {
+  Regime computing = shipped("olmo-core/7b-bf16").regime;
+  computing.source.clear();
+  // The same job spends nine tenths of its step waiting for links inside the node.
+  Regime waiting = computing;
+  for (const auto part : {&Regime::gemm, &Regime::attention, &Regime::memory_bound,
+                          &Regime::network_wait, &Regime::network_load, &Regime::cpu_load})
+    waiting.*part /= 10;
+  waiting.node_wait = 0.9;
+  const double before = weigh_evidence(computing, {}).time.factor;
+  const auto carried_over = [&](const Regime& job) {
+    const Observation own[] = {{.name = "mine", .regime = computing, .time_ratio = 1.2 * before}};
+    return std::log(weigh_evidence(job, own).time.factor / weigh_evidence(job, {}).time.factor) /
+           std::log(1.2);
+  };
+  EXPECT_GT(carried_over(computing), 0.9);
+  // The jobs still share a tenth of their step, and the chance that whole steps are slow.
+  EXPECT_LT(carried_over(waiting), 1.0 / 3);
 }
 
 TEST(Observations, SurviveJsonAndTheTable) {

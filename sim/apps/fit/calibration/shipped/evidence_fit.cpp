@@ -13,11 +13,12 @@ namespace {
 
 /// Reads from the CSV `file` the error of each run's first prediction, made before stepcast was
 /// tuned to that run, and stores it in `runs`. Each row names the stepcast commit that made the
-/// prediction. Returns the last such commit that has at least kFewestErrors rows.
-std::string add_first_errors(const std::string& file, std::vector<Observation>& runs) {
+/// prediction. Returns the last two such commits that have at least kFewestErrors rows. The few
+/// sources of one commit may be easy by chance, which must not narrow the intervals.
+std::vector<std::string> add_first_errors(const std::string& file, std::vector<Observation>& runs) {
   const CsvTable table = read_csv_file(file);
   std::map<std::string, std::size_t> counts;
-  std::string latest;
+  std::vector<std::string> latest;
   for (const CsvRecord& record : table.records) {
     const CsvCells cells(table, record);
     const auto run = std::ranges::find(runs, cells.text("run"), &Observation::name);
@@ -32,7 +33,8 @@ std::string add_first_errors(const std::string& file, std::vector<Observation>& 
                                "correct or remove the row"}});
     run->first_ratio = 1 / (1 + error);
     run->first_commit = cells.text("commit");
-    if (++counts[run->first_commit] >= kFewestErrors) latest = run->first_commit;
+    if (++counts[run->first_commit] == kFewestErrors) latest.push_back(run->first_commit);
+    if (latest.size() > 2) latest.erase(latest.begin());
   }
   return latest;
 }
@@ -50,11 +52,11 @@ EvidenceFiles compile_evidence(std::span<const std::string> inputs, const std::s
         runs.push_back(std::move(row.observation));
     }
   std::ranges::stable_sort(runs, {}, [](const Observation& run) { return team_of(run.name); });
-  const std::string commit = add_first_errors(first_errors, runs);
+  const std::vector<std::string> recent = add_first_errors(first_errors, runs);
   // Write the table and parse it again, so that the error scales are fitted to the same rounded
   // values that stepcast will later read.
   const std::string table = observation_table(runs);
-  return {table, to_json(fit_error_scales(read_observation_table(table), commit))};
+  return {table, to_json(fit_error_scales(read_observation_table(table), recent))};
 }
 
 }  // namespace stepcast
