@@ -10,7 +10,7 @@
 
 namespace stepcast {
 
-/// Formats the expected step time and its interval: "38.0 s per step (90 %: 32.1 to 48.1 s)".
+/// Formats the expected step time and its 80 % range: "38.0 s per step (likely 32.1 to 48.1 s)".
 std::string expected_step_text(const Report& report);
 
 /// Returns the memory verdict as a clause that ends a headline, such as "and it fits".

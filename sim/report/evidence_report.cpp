@@ -228,8 +228,10 @@ void write_own_runs(JsonWriter& json, const Scenario& scenario) {
 void write_expected_time(JsonWriter& json, const Report& report) {
   json.member("expected_step_time_s", report.expected_step_time.value());
   json.member("step_time_low_s", report.step_time_low.value());
+  json.member("step_time_p10_s", report.step_time_p10.value());
   json.member("step_time_p25_s", report.step_time_p25.value());
   json.member("step_time_p75_s", report.step_time_p75.value());
+  json.member("step_time_p90_s", report.step_time_p90.value());
   json.member("step_time_high_s", report.step_time_high.value());
   json.member("relative_sigma", report.relative_sigma);
 }

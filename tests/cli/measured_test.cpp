@@ -64,8 +64,9 @@ class Measured : public testing::Test {
 TEST_F(Measured, AnAnswerHasNestedIntervalsAndNamesItsEvidence) {
   const JsonValue report = answer({"predict", scenario("a.json", 8, 8192)});
   double below = 0;
-  for (const char* key : {"step_time_low_s", "step_time_p25_s", "expected_step_time_s",
-                          "step_time_p75_s", "step_time_high_s"})
+  for (const char* key :
+       {"step_time_low_s", "step_time_p10_s", "step_time_p25_s", "expected_step_time_s",
+        "step_time_p75_s", "step_time_p90_s", "step_time_high_s"})
     EXPECT_LT(std::exchange(below, figure(report, key)), figure(report, key)) << key;
   const JsonValue nearest = value_at(report, {"evidence", "nearest_run"});
   EXPECT_EQ(value_at(nearest, {"framework"}).as_string(), "torchtitan");

@@ -124,10 +124,10 @@ class Answers(unittest.TestCase):
 
 class EveryKindOfQuestion(Answers):
     def check_step(self, text: str, step: dict[str, Any]) -> None:
-        found = re.search(r"([\d.]+) (\w+) per step \(90 %: ([\d.]+) to ([\d.,]+)", text)
+        found = re.search(r"([\d.]+) (\w+) per step \(likely ([\d.]+) to ([\d.,]+)", text)
         assert found, text
         self.assert_shows(amount(found[1], found[2]), step["expected_step_time_s"])
-        for shown, key in ((found[3], "step_time_low_s"), (found[4], "step_time_high_s")):
+        for shown, key in ((found[3], "step_time_p10_s"), (found[4], "step_time_p90_s")):
             if key in step:
                 self.assert_shows(amount(shown, found[2]), step[key])
 

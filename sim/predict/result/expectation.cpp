@@ -75,8 +75,10 @@ void add_evidence(const Scenario& scenario, Report& report) {
 void add_distribution(Report& report) {
   report.expected_step_time = report.step_time_at(0);
   report.step_time_low = report.step_time_at(kNormalPercentiles[0]);
+  report.step_time_p10 = report.step_time_at(-kLikelyScore);
   report.step_time_p25 = report.step_time_at(kNormalPercentiles[1]);
   report.step_time_p75 = report.step_time_at(kNormalPercentiles[2]);
+  report.step_time_p90 = report.step_time_at(kLikelyScore);
   report.step_time_high = report.step_time_at(kNormalPercentiles[3]);
   const Correction& time = report.evidence.time;
   report.relative_sigma = time.sigma;

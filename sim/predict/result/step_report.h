@@ -67,6 +67,7 @@ struct Report {
   /// duration, cost and energy are based on this value.
   Seconds expected_step_time;
   Seconds step_time_low, step_time_high;  ///< 90 % interval
+  Seconds step_time_p10, step_time_p90;   ///< 80 % range, which texts call "likely"
   Seconds step_time_p25, step_time_p75;   ///< 50 % interval
   double relative_sigma = 0;              ///< standard deviation of ln(real step time)
   /// The simulated step time without the wait for the data loader. The correction in `evidence`

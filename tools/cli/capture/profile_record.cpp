@@ -191,10 +191,9 @@ std::string summary_text(const std::string& machine, const ReplayReview& review,
       printed("Timed %zu distinct operators on %s, which take %.0f %% of the kernels' time\n",
               review.timed.size(), machine.c_str(), 100 * after.facts->profiled_share);
   for (const auto& [label, report] : {std::pair{"before", &before}, {"now", &after}})
-    text +=
-        printed("  %-7s step of %s; 90 %% interval %s to %s\n", label,
-                to_text(report->expected_step_time).c_str(), to_text(report->step_time_low).c_str(),
-                to_text(report->step_time_high).c_str());
+    text += printed("  %-7s step of %s; likely %s to %s\n", label,
+                    to_text(report->expected_step_time).c_str(),
+                    to_text(report->step_time_p10).c_str(), to_text(report->step_time_p90).c_str());
   text += "  " + review.check + "\n";
   for (const auto& [name, reason] : review.left_out)
     text += "  not timed: " + name + ": " + reason + "\n";

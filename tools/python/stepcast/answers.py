@@ -89,11 +89,11 @@ class Step(_Summary):
         ]
 
     def _rows(self) -> list[tuple[str, str]]:
-        interval = f"{self.step_time_low_s:.3g} to {self.step_time_high_s:.3g} s"
+        interval = f"{self.step_time_p10_s:.3g} to {self.step_time_p90_s:.3g} s"
         return [
             ("scenario", str(self.scenario)),
             ("plan", self._plan()),
-            ("step time", f"{self.expected_step_time_s:.4g} s (90 %: {interval}, {self.grade})"),
+            ("step time", f"{self.expected_step_time_s:.4g} s (likely {interval}, {self.grade})"),
             *self._figures(),
             *self._run(),
             *([("defaults", " ".join(self.assumed.split()))] if self.assumed else []),

@@ -50,8 +50,8 @@ std::pair<std::string, std::string> run_line(const Report& report, const OwnedCo
     return unit.text(run.time.value() * (step / report.expected_step_time));
   };
   return {with_thousands(run.steps) + (run.steps == 1 ? " step" : " steps"),
-          duration_text(run.time) + " (90 %: " + at(report.step_time_low) + " to " +
-              at(report.step_time_high) + "), " + money_before_comma(run.rent, owned.run) +
+          duration_text(run.time) + " (likely " + at(report.step_time_p10) + " to " +
+              at(report.step_time_p90) + "), " + money_before_comma(run.rent, owned.run) +
               count_text(run.tokens) + " tokens"};
 }
 

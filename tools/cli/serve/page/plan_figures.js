@@ -47,7 +47,7 @@ function planCells(result) {
   const step = JSON.parse(result.output), { run, expected_step_time_s: time } = step, unit = stepUnit(time);
   const memory = step.fit ? noteCell(step.fit, memoryText(step), { fits: "good", "does not fit": "bad" }[step.fit]) : noteCell("–");
   if (doesNotFit(step)) return [memory, noFigures("It cannot run, so it has no time and no cost.", 3, "")];
-  const interval = `${withUnit(90, "%")}: ${threeDigits(step.step_time_low_s / unit[0])} to ${inUnit(step.step_time_high_s, unit)}`;
+  const interval = `likely ${threeDigits(step.step_time_p10_s / unit[0])} to ${inUnit(step.step_time_p90_s, unit)}`;
   const cost = run?.owned_cost_usd ?? run?.rent_usd;
   return [memory, noteCell(inUnit(time, unit), interval),
           run ? noteCell(run.ends ? durationText(run.time_s) : "never ends") : noteCell("–", "no tokens given"),
