@@ -16,15 +16,15 @@ namespace {
 
 struct UnknownWords {
   const char* subject;
-  const char* run;  ///< describes a run that would measure `subject`
+  const char* run;  ///< the properties that a run needs to measure `subject`
 };
 /// The report wording for each source of uncertainty, indexed by the enum Unknown.
 constexpr UnknownWords kUnknownWords[] = {
-    {"kernel speed", "this model's layers and microbatch on one node"},
-    {"communication inside a node", "this plan's parallelism on one node"},
-    {"the network", "this plan's collectives on two or more nodes"},
-    {"CPU time", "a few of this model's layers with the same microbatch and switches"},
-    {"the MoE layers", "a few of this model's layers with the same dispatcher"}};
+    {"kernel speed", "these layers and microbatch"},
+    {"communication inside a node", "this plan's parallelism"},
+    {"the network", "two or more nodes"},
+    {"CPU time", "this microbatch and these switches"},
+    {"the MoE layers", "these layers and dispatcher"}};
 
 const UnknownWords& words_of(Unknown unknown) {
   return kUnknownWords[static_cast<std::size_t>(unknown)];
@@ -86,9 +86,9 @@ std::string own_runs_text(const Evidence& evidence) {
 /// Describes the measurement that would reduce the uncertainty `unknown` the most. If the user
 /// already has measured runs, it suggests a full-size run, because another small run would add
 /// little. The network is an exception, since single-node runs do not exercise it.
-const char* next_run_text(Unknown unknown, const Evidence& evidence) {
+std::string next_run_text(Unknown unknown, const Evidence& evidence) {
   return evidence.own_runs == 0 || unknown == Unknown::kNetwork
-             ? words_of(unknown).run
+             ? std::string("the most similar run with ") + words_of(unknown).run
              : "20 steps of this plan on all its GPUs";
 }
 
@@ -190,7 +190,7 @@ std::string least_certain_text(const Report& report) {
   const UnknownPart& widest = evidence.unknowns.front();
   return printed("%s, %s%.0f %%; time %s, and ", words_of(widest.unknown).subject,
                  or_for_buyer("+-", "±").c_str(), 100 * kSigmasOf90Percent * widest.sigma,
-                 next_run_text(widest.unknown, evidence)) +
+                 next_run_text(widest.unknown, evidence).c_str()) +
          or_for_buyer(or_for_form("add --measured", "upload the log under “Measured runs”"),
                       "add it as a measured run");
 }

@@ -72,7 +72,8 @@ TEST_F(Measured, AnAnswerHasNestedIntervalsAndNamesItsEvidence) {
   EXPECT_EQ(value_at(nearest, {"framework"}).as_string(), "torchtitan");
   EXPECT_NE(value_at(nearest, {"source"}).as_string(), "");
   const std::string text = stepcast({"predict", "a.json", "--verbose"}).out;
-  for (const char* label : {"\n  nearest run ", "\n  its source ", "\n  least certain "})
+  for (const char* label :
+       {"\n  nearest run ", "\n  its source ", "\n  least certain ", "most similar"})
     EXPECT_NE(text.find(label), std::string::npos) << text;
 }
 
