@@ -9,6 +9,7 @@
 #include "sim/base/messages/message_json.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
+#include "sim/base/quantity_text.h"
 #include "sim/base/text/human_text.h"
 #include "sim/base/text/shown_unit.h"
 #include "sim/frameworks/accelerate_rules.h"
