@@ -59,7 +59,7 @@ class QuestionCase(unittest.TestCase):
         return json.loads(self.worker.ask([*shlex.split(line), "--json"], folder))
 
     def figures(self, line: str, folder: str | None = None) -> dict[str, float]:
-        """Returns the numbers of a prediction. Only a question without a plan gets advice on a faster one."""
+        """Returns the numbers of a prediction. Not every way to ask gets advice on a faster plan."""
         return numbers({**self.answer("predict " + line, folder), "faster_plan": None})
 
     def saved(self, line: str) -> Any:
@@ -108,7 +108,8 @@ class Python(QuestionCase):
                  "job.json --topology dgx-h200 --set topology.node.nic_bandwidth=1Gb/s topology.name=lab"),
                 (None, {**tuning, "lora": True, "mbs": 2}, f"{SMALL} --lora --seq-len 8k --global-batch-size 128")):
             with self.subTest(line):
-                self.assertEqual(numbers(self.worker.predict(scenario, **keywords)), self.figures(line))
+                result = {**self.worker.predict(scenario, **keywords), "faster_plan": None}
+                self.assertEqual(numbers(result), self.figures(line))
         for wrong in ({"recompute": False}, {"adapters": {}}, {"trainig": {"lengths": None}}):
             self.assertRaises(stepcast.StepcastError, self.worker.predict, "job.json", **wrong)
 

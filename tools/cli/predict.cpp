@@ -190,9 +190,6 @@ Document step_document(const PredictArguments& arguments, const Scenario& scenar
   // An answer with causes ends with the next measurement instead of a command.
   if (!is_about_run(runs))
     add_next_step(document, scenario, report, flags, is_searched);
-  else if (!runs.front().causes && runs.front().verdict.out_of_memory)
-    add_next_command(document, "See what takes the memory", job_command("memory", flags, true),
-                     "--verbose");
   else if (!runs.front().causes)
     add_next_command(document, "Find the bottleneck", job_command("explain", flags, true),
                      "--verbose, --report " + unused_file_name("run", ".html") +

@@ -81,7 +81,7 @@ std::string failure_of_run(const Assessment& one, std::span<const Assessment> al
 
 bool needs_causes(const Assessment& one) {
   const Verdict& verdict = one.decisive_verdict();
-  if (verdict.is_slow() && one.run->is_of_job) return true;
+  if ((verdict.is_slow() || verdict.out_of_memory) && one.run->is_of_job) return true;
   return !verdict.is_inside() || is_inconclusive(verdict) || one.history.slows_down() ||
          !one.failure.empty();
 }

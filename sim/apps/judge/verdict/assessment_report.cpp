@@ -97,7 +97,10 @@ std::string first_failure_text(std::span<const Assessment> all) {
 void add_verdict_title(Document& document, std::span<const Assessment> all) {
   const Verdict& verdict = all.front().decisive_verdict();
   // A tolerance or another run can fail a check that the interval of this run would pass.
-  const std::string failure = verdict.is_inside() ? first_failure_text(all) : "";
+  std::string failure = verdict.is_inside() ? first_failure_text(all) : "";
+  if (const MeasuredRun& run = *all.front().run; failure.empty() && !run.times.failure.empty() &&
+                                                 !verdict.out_of_memory && verdict.is_inside())
+    failure = run.name + " has failed: " + run.times.failure + ".";
   document.title(failure.empty() ? verdict_headline(verdict) : failure);
   document.subtitle(sustained_text(all.front()));
 }
@@ -279,12 +282,11 @@ Document judged_step_document(const Scenario& scenario, const Report& report,
                  expected_step_text(report) + ", after learning from your runs");
   Document document = verdict_document(all, detail, more);
   document.input_warnings(scenario.coded_input_warnings);
-  const bool shows_step = !first.causes && !first.verdict.out_of_memory;
-  if (shows_step && !first.history.projection) add_run_line(document, scenario, report);
+  if (!first.causes && !first.history.projection) add_run_line(document, scenario, report);
   if (document.shows(Detail::kPage)) {
     document.heading("Where the predicted time goes");
     document.figure("answer");
-  } else if (shows_step) {
+  } else if (!first.causes) {
     document.gap();
     std::vector<Share> shares = report.compute;
     shares.insert(shares.end(), report.idle.begin(), report.idle.end());
