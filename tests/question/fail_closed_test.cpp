@@ -17,6 +17,9 @@ namespace {
 
 constexpr double kHealthyStep = 0.2;
 constexpr std::array kCrashTexts = {
+    "exit code 247\n",
+    "RuntimeError: loss 11.2 diverged\n",
+    "loss (avg): nan\n",
     "Killed\n",
     "run.sh: line 3: 71 Killed      python train.py\n",
     "Bus error\n",
@@ -39,6 +42,8 @@ constexpr std::array kHarmlessTexts = {
     "Exception ignored in: f\nTraceback (most recent call last):\n  File \"a.py\"\nOSError: "
     "closed\n",
     "finished with exit code 0\n",
+    "Killing subprocess 7\nMain process received SIGINT, exiting\n",
+    "wandb: ERROR Error while calling the API\nEARLY STOPPING DUE TO A PLATEAU\n",
     "Test Error: 3 %, MeanSquaredError: 0.3\n",
     "best loss: inf, loss_scale: inf, loss info, number of nan iterations: 0 |\n"};
 

@@ -26,7 +26,8 @@ inline void leave_out(std::vector<Note>& notes, const std::string& what,
   notes.push_back(omission_note("setting_not_modeled", what, {{"what", what}, {"cause", cause}}));
 }
 
-/// Appends an omission that cannot change a step, and that the scenario therefore does not store.
+/// Appends an omission that cannot make a step much slower or larger, and that the scenario
+/// therefore does not store.
 inline void leave_out_beside_step(std::vector<Note>& notes, const std::string& what) {
   notes.push_back(omission_note("setting_not_modeled", what));
 }

@@ -150,6 +150,7 @@ std::string without_false_units(const std::string& name) {
     const bool is_kept =
         !is_listed(word, i == 0 ? "d h m min s" : "d h m min") || i + 1 == words.size() ||
         (words[i + 1] == "per" && word != "d") ||
+        (word == "s" && words.size() == 2 && is_listed(words[1], "it iter step")) ||
         (i > 0 && words[i - 1] == "per" && unit_named(result + word).measure > Measure::kTime) ||
         name.find(word + ')') != std::string::npos || name.find(word + ']') != std::string::npos;
     result += (is_kept ? word : word == "min" ? "minimum" : "other") + ' ';

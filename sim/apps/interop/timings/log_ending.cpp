@@ -30,9 +30,11 @@ int reported_exit_status(std::string_view text) {
     rest.remove_prefix(std::min(rest.find_first_not_of(" :=("), rest.size()));
     std::int16_t status = 0;
     std::from_chars(rest.data(), rest.data() + rest.size(), status);
-    // A larger number is a status of HTTP.
-    constexpr int kLargestOfSignal = 192, kMinusOne = 255;
-    if (status != 0 && (status <= kLargestOfSignal || status == kMinusOne))
+    // The numbers in between are statuses of HTTP. Python's exit(-9) gives 247.
+    constexpr int kLargestOfSignal = 192, kLeastNegated = 227, kMinusOne = 255;
+    if (status != 0 &&
+        (status <= kLargestOfSignal || (status >= kLeastNegated && status <= kMinusOne) ||
+         label.starts_with("exit")))
       return label.ends_with("signal") ? -status : status;
   }
   return 0;
@@ -64,7 +66,7 @@ bool reports_fatal_signal(std::string_view text) {
 
 /// Removes the name at the end of `text`, with the punctuation after it, and returns that name.
 std::string_view take_last_name(std::string_view& text) {
-  text = text.substr(0, text.find_last_not_of(" \t:=\"'([+-") + 1);
+  text = text.substr(0, text.find_last_not_of(" \t:=\"'([+-|") + 1);
   const std::string_view name = text.substr(text.find_last_of(" \t:=\"'([{,;|") + 1);
   text.remove_suffix(name.size());
   return name;
@@ -96,17 +98,22 @@ void LogEnding::check_losses(std::string_view text, std::int64_t line) {
     for (std::size_t at = text.find(start, 1); at != std::string_view::npos;
          at = text.find(start, at + 1)) {
       if (is_ascii_letter(text[at - 1]) || text[at - 1] == '_') continue;
+      // A progress bar before its first step, and the settings of a run, have placeholders.
+      const bool is_setting = !has_trained_ && start[2] == 'f' &&
+                              !has_any_phrase(lower_case(text), {"step", "iter", "epoch"});
+      if (is_setting || has_any_phrase(text, {"<?, ?", "validation loss at"})) continue;
       const std::string_view value =
           text.substr(at, text.find_first_of(" \t,;|\"'()]}.!", at) - at);
       std::string_view before = text.substr(0, at), name = take_last_name(before);
-      if (is_listed(name, "tensor Array array np.float* is")) name = take_last_name(before);
+      if (is_listed(name, "tensor Array array np.float* is avg avg) mean value"))
+        name = take_last_name(before);
       // Megatron-LM only counts such losses, and Transformers logs them as 0.
       const bool is_hidden = name == "of"
                                  ? count_after(text, "number of nan iterations", " ") > 0
                                  : name == "grad_norm" && number_after(text, "loss", "") == 0.0;
-      if (is_hidden || (is_nonfinite_loss(name, value) &&
-                        !is_listed(lower_case(take_last_name(before)),
-                                   "best min lowest eval* val valid* test if")))
+      if (is_hidden ||
+          (is_nonfinite_loss(name, value) &&
+           !is_listed(lower_case(take_last_name(before)), "best lowest eval* val valid* test if")))
         return note_nonfinite_loss(line);
     }
 }
@@ -119,7 +126,8 @@ LogEnding::Sign LogEnding::sign_in(std::string_view text) const {
     return kOutOfMemory;
   if (has({"Segmentation fault", "Bus error", "Illegal instruction", "Floating point exception",
            "CUDA error: ", "HIP error: ", "RESOURCE_EXHAUSTED", "terminate called after",
-           "Watchdog caught", "oom_kill", "oom-kill", "Out Of Memory", " DUE TO "}))
+           "Watchdog caught", "oom_kill", "oom-kill", "Out Of Memory"}) ||
+      (has({" DUE TO "}) && has({"***"})))
     return kFault;
   if (has({kTracebackHeading})) return kTraceback;
   // The indented lines of a traceback quote source code.
@@ -128,19 +136,22 @@ LogEnding::Sign LogEnding::sign_in(std::string_view text) const {
   constexpr int kSigint = -2, kSigintOfShell = 130;
   const int status = reported_exit_status(text);
   if (status == kSigint || status == kSigintOfShell || text.starts_with("^C") ||
-      has({"KeyboardInterrupt", "signal SIGINT", "sending Ctrl-C", " CANCELLED "}))
+      has({"KeyboardInterrupt", "signal SIGINT", "received SIGINT", "sending Ctrl-C",
+           " CANCELLED "}))
     return kInterrupt;
+  // Launchers print these before they name an interrupt as the reason.
+  if (has({"closing signal", "Killing subprocess"})) return kTraceback;
   if (status != 0 || reports_fatal_signal(text) ||
-      has({"SignalException", "ChildFailedError", "closing signal", "Killing subprocess",
-           "job killed", "non-zero exit", "non-zero status", "(core dumped)", "terminate called",
-           "Fatal Python error", "MPI_ABORT", "BAD TERMINATION"}))
+      has({"SignalException", "ChildFailedError", "job killed", "non-zero exit", "non-zero status",
+           "(core dumped)", "terminate called", "Fatal Python error", "MPI_ABORT",
+           "BAD TERMINATION"}))
     return kExit;
   // Programs survive many errors that they log as warnings, or before their first step.
   const bool is_exception = reports_exception(text);
   if (!(is_exception || (has_trained_ && has({"ERROR ", "ERROR:", "ERROR]", "FATAL", "CRITICAL",
                                               ": error: ", "NCCL error", "SIGKILL", "SIGTERM",
                                               "SIGSEGV", "SIGABRT"}))) ||
-      has({"Warning", "WARNING", "[W"}))
+      has({"Warning", "WARNING", "[W", "wandb: "}))
     return kNoSign;
   return is_exception && !has({"by peer", "Broken pipe", "EOFError", "exited", "by signal"})
              ? kFault

@@ -82,7 +82,7 @@ ParsedNumber LogNumbers::take(std::string_view& text, const FieldMeaning& field,
   const bool is_count = field.role >= FieldRole::kTokenCounter;
   const bool is_single = place >= NumberPlace::kCell || field.role == FieldRole::kLoss ||
                          is_measurement_role(field.role);
-  if (is_single) learn(number, field);
+  if (is_single || number.starts_with("0.")) learn(number, field);
   DecimalMark mark = mark_for(field);
   if (has_comma(number)) {
     if (place == NumberPlace::kSemicolonCell && all_.marks.points == 0 && !is_count)

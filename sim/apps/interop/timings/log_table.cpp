@@ -84,9 +84,12 @@ bool LogTable::read_cells(const Header& header, std::string_view line, FieldScan
                           LogRecord& record) {
   split_row(line, header.separator, cells_);
   if (cells_.size() != header.names.size()) return false;
+  const auto is_number = [](std::string_view cell) {
+    return starts_with_number(cell) || is_nonfinite_loss("loss", cell);
+  };
   // Spaces also separate the words of a sentence, so most cells of such a row must be numbers.
   if (header.separator[0] == ' ' &&
-      3 * std::ranges::count_if(cells_, starts_with_number) < 2 * std::ssize(cells_))
+      3 * std::ranges::count_if(cells_, is_number) < 2 * std::ssize(cells_))
     return false;
   if (!line.ends_with(' ')) cells_.back() = {};
   LogRecord row{.text = record.text, .line = record.line};

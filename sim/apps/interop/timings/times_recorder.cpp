@@ -83,7 +83,7 @@ void discard_if_minimum(FieldMeaning& meaning, const LoggedTimes& log) {
   if (meaning.role != FieldRole::kSpeed || !is_listed(meaning.key, "min *_min")) return;
   for (const char* other : {"max", "avg", "mean", "median"})
     if (log.has_field(meaning.key.substr(0, meaning.key.size() - 3) + other) ||
-        log.has_field(other)) {
+        (log.has_field(other) && !meaning.key.starts_with("elapsed"))) {
       meaning = {.name = meaning.name, .key = meaning.key, .id = meaning.id};
       return;
     }
@@ -173,7 +173,10 @@ void TimesRecorder::add_text(std::string_view text, bool is_nested_bar) {
   const bool is_row = table_.read_row(text, scanner_, scanned_);
   if (!is_row && add_bare_scalars(text)) return;
   if (!is_row) scanner_.scan(text, scanned_);
-  if (!scanned_.has_loss) times_.ending.add(text, line_);
+  if (text.starts_with("{'train_runtime': ")) times_.ending.recover(line_);
+  if (!scanned_.has_loss || text_after(text, "RuntimeError: ") ||
+      text_after(text, "Segmentation fault"))
+    times_.ending.add(text, line_);
   if (is_row && table_.has_nonfinite_loss()) note_nonfinite_loss();
   note_peaks();
   if (const LogField* steps = scanned_.find(FieldRole::kStepsPerEpoch))
@@ -386,8 +389,10 @@ void TimesRecorder::close_record() {
   const std::size_t rows = series.rows.size();
   builder->add(open_, open_place_);
   // The lines of a traceback may mention a loss, but have no counter.
+  const bool has_speed =
+      !series.is_bar && !series.is_evaluation && series.column_of(FieldRole::kSpeed);
   if (rows > 0 && series.rows.size() != rows &&
-      ((series.counter && series.shows_training) || series.has_step_timer() ||
+      ((series.counter && (series.shows_training || has_speed)) || series.has_step_timer() ||
        series.column_of(FieldRole::kEpoch)))
     times_.ending.recover(open_.line);
   if (open_.mentions != Kind::kTraining)

@@ -98,9 +98,10 @@ void add_verdict_title(Document& document, std::span<const Assessment> all) {
   const Verdict& verdict = all.front().decisive_verdict();
   // A tolerance or another run can fail a check that the interval of this run would pass.
   std::string failure = verdict.is_inside() ? first_failure_text(all) : "";
-  if (const MeasuredRun& run = *all.front().run; failure.empty() && !run.times.failure.empty() &&
-                                                 !verdict.out_of_memory && verdict.is_inside())
-    failure = run.name + " has failed: " + run.times.failure + ".";
+  for (const Assessment& one : all)
+    if (failure.empty() && !one.run->times.failure.empty() && !verdict.out_of_memory &&
+        verdict.is_inside())
+      failure = one.run->name + " has failed: " + one.run->times.failure + ".";
   document.title(failure.empty() ? verdict_headline(verdict) : failure);
   document.subtitle(sustained_text(all.front()));
 }

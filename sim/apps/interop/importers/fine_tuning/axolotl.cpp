@@ -118,7 +118,8 @@ void read_axolotl_data(Config& config, FineTune& tune) {
   const Batching batching = tune.lengths.batching;
   if ((batching == Batching::kPadded || batching == Batching::kPaddingFree) &&
       !config.is_used("rl"))
-    tune.leave_out("axolotl pads each microbatch to a multiple of 64 tokens");
+    leave_out_beside_step(tune.run.left_out,
+                          "axolotl pads each microbatch to a multiple of 64 tokens");
 }
 
 /// Returns whether Axolotl's check_auto_enable_lora_kernels() turns its fused LoRA kernels on. The
