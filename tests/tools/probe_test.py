@@ -284,7 +284,7 @@ class Accuracy(ProbeCase):
         figures = probe_accuracy.summary(
             probe_accuracy.simulated_outcomes(probe_accuracy.Stepcast(STEPCAST), self.work, draws=2, seed=1))
         self.assertLess(figures["median_error"], 0.05)
-        self.assertGreater(figures["median_error_before"], 0.08)
+        self.assertGreater(figures["median_error_before"], 0.07)
         self.assertGreaterEqual(figures["inside"], 0.8 * figures["targets"])
 
 

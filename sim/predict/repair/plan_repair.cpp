@@ -22,6 +22,7 @@
 #include "sim/plan/fields/adapter_fields.h"
 #include "sim/plan/fields/fields.h"
 #include "sim/plan/rules/divisors.h"
+#include "sim/plan/rules/feasibility.h"
 #include "sim/plan/rules/schedule_rules.h"
 #include "sim/plan/schedules/schedules.h"
 #include "sim/plan/stage_plan.h"
@@ -310,6 +311,15 @@ class PlanRepair {
     add("plan.micro_batch_size", kSettingCost,
         nearest_divisors(scenario_.training.global_batch_size, plan.micro_batch_size,
                          plan.micro_batch_size));
+    // A larger microbatch helps only if a step has too many to simulate.
+    const std::int64_t batch =
+        std::max<std::int64_t>(scenario_.training.global_batch_size / plan.dp, 1);
+    const std::int64_t most =
+        std::min(kMaxMicrobatches, kMaxLayerPasses / std::max<std::int64_t>(model.num_layers, 1));
+    if (batch / plan.micro_batch_size > most)
+      for (const std::int64_t size : divisors(batch))
+        if (batch / size <= most)
+          add("plan.micro_batch_size", kSettingCost, {std::to_string(size)});
     add("plan.ep", kSettingCost,
         nearest_divisors(model.experts.are_used() ? std::gcd(gpus, model.experts.count) : 1,
                          plan.experts.ranks, gpus));
