@@ -1,6 +1,6 @@
-// Repairs a plan by local search. A move changes one
-// field, and its cost reflects how much the change would surprise the user. descend() repeatedly
-// applies the cheapest move that reduces the rule violations.
+// Repairs a plan by local search. A move changes one field, and its cost reflects how much the
+// change would surprise the user. descend() repeatedly applies the cheapest move that reduces the
+// rule violations.
 //
 // Some repairs must begin with a move that does not reduce them. For example, zero_stage 3 allows
 // offloaded weights, but conflicts with the overlap settings. So descend() is run after every
@@ -290,7 +290,8 @@ class PlanRepair {
     constexpr std::int64_t kMaxTriedChunks = 16;
     const Plan& plan = scenario_.plan;
     const Model& model = scenario_.model;
-    const std::int64_t gpus = scenario_.num_gpus;
+    // The product of invalid degrees can be too large to factorize.
+    const std::int64_t gpus = std::min(scenario_.num_gpus, scenario_.topology.num_gpus());
     std::vector<PlanMove> moves;
     const auto add = [&](const std::string& path, std::int64_t cost,
                          const std::vector<std::string>& values) {
@@ -346,7 +347,7 @@ class PlanRepair {
     if (plan.sites > 1)
       add("plan.sites", kSettingCost, nearest_divisors(plan.dp, plan.sites, plan.dp));
     if (const std::int64_t fitting = fitting_gpu_count(scenario_);
-        fitting < gpus || (fitting > gpus && !edits_.empty()))
+        fitting < scenario_.num_gpus || (fitting > scenario_.num_gpus && !edits_.empty()))
       add("num_gpus", kGpuCountCost, {std::to_string(fitting)});
     return moves;
   }

@@ -6,6 +6,7 @@
 
 #include "sim/apps/interop/timings/log_text.h"
 #include "sim/base/plain_text.h"
+#include "sim/base/text_encoding.h"
 
 namespace stepcast {
 namespace {
