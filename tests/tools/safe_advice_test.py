@@ -89,6 +89,11 @@ class Suggestions(unittest.TestCase):
             for step, settings in remedies:
                 self.assertIn(f": {step} per step", screen(f"predict {job}", *shlex.split(settings)))
 
+    def test_the_nearest_plan_avoids_the_context_parallelism_of_the_trainer(self) -> None:
+        job = {"model": "llama3-8b", "topology": "dgx-a100", "num_gpus": 16, "stack": "transformers",
+               "plan": {"pp": 5}, "training": {"global_batch_size": 64, "seq_len": 32768}}
+        self.assertNotIn("cp 2", screen("check", job))
+
     def test_more_expert_parallelism_is_a_remedy(self) -> None:
         self.assertIn("--set plan.ep=", screen("predict", MOE, "--set", "plan.ep=1"))
 
@@ -133,6 +138,10 @@ class Recommendations(unittest.TestCase):
         job = "--model llama3-8b --topology h100 --gpus 64 --tokens 1T"
         self.assertLess(answer(f"predict {job}")["out_of_memory_chance"], 0.05)
         self.assertNotIn("Find a faster plan", screen(f"predict {job}"))
+
+    def test_full_recomputation_with_a_larger_microbatch_can_be_the_safe_plan(self) -> None:
+        job = "predict --model qwen3-32b --gpus 64 --stack torchtitan --topology a100 --seq-len 4k"
+        self.assertLess(answer(job)["out_of_memory_chance"], 0.05)
 
     def test_a_risky_default_for_fine_tuning_is_replaced(self) -> None:
         job = "predict --model qwen2.5-14b --topology h100 --gpus 4 --samples 10k"

@@ -615,15 +615,34 @@ void QuestionSearch::try_near_best(bool must_be_safe, const PlanSpace::PlanTest&
   }
 }
 
+/// If the best plan recomputes in part, tries it with full recomputation and twice the microbatch
+/// size. The measured runs correct such plans differently, so their estimates can wrongly rule them
+/// out.
+void QuestionSearch::try_full_recomputation() {
+  Plan frugal = result_.plans[*best_].plan;
+  const Recompute before = std::exchange(frugal.recompute, Recompute::kFull);
+  if (before == Recompute::kNone || before == Recompute::kFull || !options_.shortlist.empty() ||
+      options_.exhaustive || deadline_.has_passed())
+    return;
+  frugal.recompute_detail = {};
+  frugal.micro_batch_size *= 2;
+  const std::optional<Plan> plan = space_.resized(frugal);
+  if (plan && !tried_.contains(to_text(*plan)) && matches(options_.pattern, *plan, question_) &&
+      (!options_.admits || options_.admits(*plan)))
+    try_variant(*plan);
+}
+
 /// The search so far has aimed at the fastest plan. This adds those that the ranking prefers to it:
 /// a safe one, one without unmeasured options, and one that does not split the dense layers.
 void QuestionSearch::try_cautious_plans() {
   if (!result_.plans[*best_].is_safe()) try_near_best(true, [](const Plan&) { return true; });
   if (options_.caution == Caution::kMemory || exceeds_short_budget(work_of_best_)) return;
-  const bool has_safe = std::ranges::any_of(result_.plans, [&](const FoundPlan& found) {
+  const auto is_safe_and_near = [&](const FoundPlan& found) {
     return found.is_safe() &&
            found.figure <= result_.plans[*best_].figure * (1 + options_.caution_within());
-  });
+  };
+  if (std::ranges::none_of(result_.plans, is_safe_and_near)) try_full_recomputation();
+  const bool has_safe = std::ranges::any_of(result_.plans, is_safe_and_near);
   const auto is_measured = [&](const Plan& plan) { return options_.unmeasured(plan) == 0; };
   try_near_best(has_safe, is_measured);
   try_near_best(has_safe, [&](const Plan& plan) {
