@@ -281,6 +281,9 @@ void write_ranks(JsonWriter& json, const Job& job, const Simulation& simulation)
       json.member("wait_" + wait.key + "_s", wait.time.value());
       if (wait.joins_stages) json.member("transfer_" + wait.key + "_s", wait.moving.value());
     }
+    // A default plan may or may not use HSDP, and the same command must keep its keys.
+    if (std::ranges::count(rank.time.waits, "shards", &ChannelWait::key) == 0)
+      json.member("wait_shards_s", 0.0);
     json.member("wait_host_s", rank.time.wait_host.value());
     json.member("tail_s", rank.time.tail.value());
     json.end_object();
