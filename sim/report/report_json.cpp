@@ -1,5 +1,6 @@
 #include "sim/report/report_json.h"
 
+#include <algorithm>
 #include <string>
 
 #include "sim/base/json_writer.h"

@@ -7,6 +7,7 @@
 #include "sim/base/messages/problem_codes.h"
 #include "sim/base/text/english_list.h"
 #include "sim/frameworks/framework_rules.h"
+#include "sim/plan/fields/fields.h"
 #include "sim/plan/rules/compatibility.h"
 #include "sim/plan/rules/feasibility.h"
 #include "sim/predict/load/load_capture.h"

@@ -214,8 +214,8 @@ std::vector<MemorySaving> memory_savings_of(const Software& software,
   }
   // The Trainer's context parallelism has no launch script, so it is the last resort.
   if (fine_tunes)
-    std::ranges::stable_partition(savings,
-                                  [](MemorySaving saving) { return saving != split_context; });
+    std::stable_partition(savings.begin(), savings.end(),
+                          [](MemorySaving saving) { return saving != split_context; });
   return savings;
 }
 

@@ -4,7 +4,7 @@
 #include <string>
 #include <string_view>
 
-#include "sim/base/words.h"
+#include "sim/base/plain_text.h"
 #include "sim/plan/fields/fields.h"
 #include "sim/predict/stage_memory.h"
 

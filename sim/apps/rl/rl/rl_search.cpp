@@ -118,7 +118,7 @@ class RlSearch {
   void add_choices(std::size_t count, std::vector<RlChoice>& choices) {
     std::vector<Plan> plans = trainer_plans(tried_);
     // Plans that cannot divide the batch must not use up `count`.
-    std::ranges::stable_partition(plans, [&](const Plan& plan) {
+    std::stable_partition(plans.begin(), plans.end(), [&](const Plan& plan) {
       return tried_.rl.sequences() % (plan.dp * tried_.rl.minibatches) == 0;
     });
     for (const Plan& plan : plans) {

@@ -328,7 +328,7 @@ std::string verl_sbatch_heading(const RlScenario& scenario, const LaunchOptions&
 /// of the command on the first one.
 std::string ray_under_slurm(const Scenario& cluster) {
   // Slurm can set this variable beside CUDA_VISIBLE_DEVICES, and verl's workers reject the pair.
-  const std::string srun =
+  std::string srun =
       "srun " + std::string(kSrunContainerOptions) + " \\\n  env -u ROCR_VISIBLE_DEVICES ";
   const std::size_t hosts = gpus_of_hosts(cluster).size();
   if (hosts == 1) return srun;
