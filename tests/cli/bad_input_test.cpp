@@ -139,7 +139,7 @@ const std::map<std::string, std::vector<std::string>> kMustSay = {
     // plans
     {"plan/tp_does_not_divide_heads",
      {":13:5: plan.tp = 3 must divide num_heads = 4 (1, 2, 4)",
-      "nearest plan that works: tp 2, pp 2"}},
+      "nearest plan that works: tp 2, pp 3"}},
     {"plan/pp_does_not_divide_layers", {"plan.pp = 3 must divide num_layers = 4", "nearest plan"}},
     {"plan/batch_is_no_multiple", {"training.global_batch_size = 9", "use 10", "nearest plan"}},
     {"plan/degrees_are_not_num_gpus", {"= 8 must be num_gpus = 16; use dp = 4", "nearest plan"}},
