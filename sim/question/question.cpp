@@ -4,7 +4,7 @@
 #include <filesystem>
 #include <utility>
 
-#include "sim/apps/choose/offers/price_lists.h"
+#include "sim/apps/choose/offers/price_warnings.h"
 #include "sim/apps/interop/importers/fine_tuning/rl_methods.h"
 #include "sim/apps/interop/importers/own_keys.h"
 #include "sim/apps/rl/rl/rl_scenario.h"

@@ -10,7 +10,7 @@
 #include "sim/apps/choose/offers/offer_files.h"
 #include "sim/apps/choose/offers/offer_networks.h"
 #include "sim/apps/choose/offers/offers_text.h"
-#include "sim/apps/choose/offers/price_lists.h"
+#include "sim/apps/choose/offers/price_warnings.h"
 #include "sim/apps/choose/offers/rental.h"
 #include "sim/apps/choose/offers/repricing.h"
 #include "sim/apps/choose/offers/run_pricing.h"

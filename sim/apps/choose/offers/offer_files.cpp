@@ -5,7 +5,8 @@
 #include <filesystem>
 #include <utility>
 
-#include "sim/apps/choose/offers/price_lists.h"
+#include "sim/apps/choose/offers/price_warnings.h"
+#include "sim/apps/choose/offers/quotes/price_lists.h"
 #include "sim/base/csv/csv.h"
 #include "sim/base/csv/csv_numbers.h"
 #include "sim/base/field_watch.h"

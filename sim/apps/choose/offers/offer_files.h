@@ -22,8 +22,8 @@ void require_topology_of(const Offer& offer, const Library& library);
 /// tables, and all others as JSON. Topology paths are relative to the file's directory. Throws
 /// Error(kInput) listing all invalid entries, or Error(kIo) if the file cannot be read.
 ///
-/// A table may be a vendor's quote (sim/apps/choose/offers/price_lists.h). `on_note` is called for
-/// each ignored column or row, and for each assumption about an ambiguous cell.
+/// A table may be a vendor's quote (sim/apps/choose/offers/quotes/price_lists.h). `on_note` is
+/// called for each ignored column or row, and for each assumption about an ambiguous cell.
 std::vector<Offer> load_offers(const std::string& path, const Library& library,
                                const NoteListener& on_note = {});
 

@@ -5,7 +5,7 @@
 #include <optional>
 #include <utility>
 
-#include "sim/apps/choose/offers/quote_cells.h"
+#include "sim/apps/choose/offers/quotes/quote_cells.h"
 #include "sim/base/copy_json.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/plain_text.h"

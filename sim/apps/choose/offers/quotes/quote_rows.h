@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "sim/apps/choose/offers/quote_columns.h"
+#include "sim/apps/choose/offers/quotes/quote_columns.h"
 #include "sim/scenario/scenario.h"
 
 namespace stepcast {

@@ -1,4 +1,4 @@
-#include "sim/apps/choose/offers/quote_columns.h"
+#include "sim/apps/choose/offers/quotes/quote_columns.h"
 
 #include <algorithm>
 #include <optional>

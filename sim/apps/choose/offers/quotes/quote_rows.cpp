@@ -1,4 +1,4 @@
-#include "sim/apps/choose/offers/quote_rows.h"
+#include "sim/apps/choose/offers/quotes/quote_rows.h"
 
 #include <algorithm>
 #include <filesystem>

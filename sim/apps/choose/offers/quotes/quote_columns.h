@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "sim/apps/choose/offers/quote_cells.h"
+#include "sim/apps/choose/offers/quotes/quote_cells.h"
 #include "sim/base/csv/csv.h"
 #include "sim/base/messages/note.h"
 #include "sim/scenario/gpus/gpu_catalog.h"

@@ -1,4 +1,4 @@
-#include "sim/apps/choose/offers/quote_cells.h"
+#include "sim/apps/choose/offers/quotes/quote_cells.h"
 
 #include <algorithm>
 #include <cmath>

@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "sim/apps/choose/offers/quote_columns.h"
+#include "sim/apps/choose/offers/quotes/quote_columns.h"
 #include "sim/base/messages/note.h"
 #include "sim/scenario/scenario.h"
 
@@ -27,13 +27,5 @@ struct QuotedOffer {
 /// parsed.
 std::vector<QuotedOffer> quoted_offers(const QuoteSheet& sheet, const Library& library,
                                        const NoteListener& note);
-
-/// Calls `warn` if the `rent` of one GPU of `topology` is far from the catalog's.
-void check_rent(DollarsPerHour rent, const Topology& topology, const Library& library,
-                const NoteListener& warn);
-
-/// Calls `warn` if the rent or the capital of `offer` is far from the catalog's for its GPU, and
-/// for each such price of a part. Does nothing if the offer's topology cannot be loaded.
-void check_offer_prices(const Offer& offer, const Library& library, const NoteListener& warn);
 
 }  // namespace stepcast
