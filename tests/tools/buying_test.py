@@ -125,6 +125,13 @@ class Buying(unittest.TestCase):
             run = self.stepcast(line)
             self.assertEqual(" ".join((run.stdout + run.stderr).split()).count("decimal mark"), 1, line)
 
+    def test_a_long_answer_keeps_the_caution_about_quotes(self) -> None:
+        name = "a vendor with a long name " * 10
+        (self.folder / "q.csv").write_text(f"Vendor,GPU,Price,Term\na,MI300X,3,1 year\n{name},MI300X,2,\n")
+        answer = self.stepcast("search --model qwen3-0.6b --samples 640 --global-batch-size 64 --gpus 1 "
+                               "--offers q.csv --effort 0.02").stdout
+        self.assertIn("Check 1 warning about your quotes.", answer)
+
     def test_the_winner_changes_at_the_break_even_prices(self) -> None:
         line = SMALL + " --deadline 12h --topologies h100,b200 --price "
         first = self.search(line + "3,4")["plans"]

@@ -44,10 +44,10 @@ class OffersAnswer {
     if (!answer_of(first_).network_warnings.empty())
       cautions.insert(cautions.begin(),
                       ChoiceCaution{"The network of row 1 has a warning: see --verbose."});
-    add_price_caution(cautions);
+    const std::size_t required = add_price_caution(cautions);
     std::size_t shown = 0;
     while (shown < std::min(cautions.size(), kMaxCautions) &&
-           add(cautions[shown].brief, shown == 0 ? SIZE_MAX : kWordsWithCautions))
+           add(cautions[shown].brief, shown < required ? SIZE_MAX : kWordsWithCautions))
       ++shown;
     if (shown < cautions.size())
       add("--verbose has " +
@@ -92,8 +92,9 @@ class OffersAnswer {
 
  private:
   /// Counts the warnings about the user's quotes in one caution. It comes first if a price may be
-  /// wrong, and otherwise second.
-  void add_price_caution(std::vector<ChoiceCaution>& cautions) const {
+  /// wrong, and otherwise second. Returns the number of cautions to show even in a long answer,
+  /// which includes this one.
+  std::size_t add_price_caution(std::vector<ChoiceCaution>& cautions) const {
     const auto count = [&](std::string_view codes) {
       return std::ranges::count_if(comparison_.warnings,
                                    [&](const Note& note) { return is_listed(note.code, codes); });
@@ -105,6 +106,7 @@ class OffersAnswer {
     if (all > 0)
       cautions.insert(cautions.begin() + (is_first ? 0 : 1),
                       ChoiceCaution{"Check " + counted(all, "warning") + " about your quotes."});
+    return all > 0 && !is_first ? 2 : 1;
   }
 
   const ClusterAnswer& answer_of(const PricedPlan& plan) const {
