@@ -113,6 +113,10 @@ TEST(PriceLists, UnitsTermsAndSizesAreReadByTheirWords) {
           {"GPU,Config,Price,Pricing model\nH100,8x,19.20,Reserved (1 Year)",
            "H100-SXM-80GB 2.4 reserved 8760 0\n"},
           {"Product,Price per instance\nL40S-2-48G,2.80", "L40S 1.4 on_demand 0 0\n"},
+          {"Vendor,GPU,Price\nAcme 3-year reserved,H100,2", "H100-SXM-80GB 2 reserved 26280 0\n"},
+          {"gpu;$/GPU/month\nH100;1 460 USD", "H100-SXM-80GB 2 reserved 730 0\n"},
+          {"gpu;$/GPU/month\nH100;1.460,-", "H100-SXM-80GB 2 reserved 730 0\n"},
+          {"gpu,price\nH100,$2 365 days", "H100-SXM-80GB 2 reserved 8760 0\n"},
           {"GPU,Form factor,Price\nH100,PCIe,2", "H100-PCIe-80GB 2 on_demand 0 0\n"},
           {"Instance,Price per hour\np5.48xlarge,55.04", "H100-SXM-80GB 6.88 on_demand 0 0\n"},
           {"gpu,price\na100-40g-ethernet,1\nrtx4090-2,0.3",
@@ -229,6 +233,10 @@ TEST(PriceLists, OtherCurrenciesScalesAndAbsurdPricesAreRefused) {
                   {"GPU,Price,Währung\nH100,2,CHF", "\"chf\", as line 2"},
                   {"GPU,Price per GPU hour,Currency\nH100,2,CAD $", "currency \"cad\""},
                   {"In EUR (1.08 USD)\nGPU,Price\nH100,2", "\"eur\", as line 1"},
+                  {"Price list (CAD)\nGPU,Price\nH100,2", "\"cad\""},
+                  {"GPU,Price,Notes\nH100,2,cents per minute", "\"cents\""},
+                  {"GPU,Price,Notes\nH100,2,for CAD users; EUR only", "\"eur\""},
+                  {"GPU,Price,Term\nH100,2,1 year not required", "is not one term"},
                   {"Canadian dollars\nGPU,Price\nH100,$2", "as line 1"},
                   {"GPU,Price (USD mn)\nH100,4.5", "scaled by \"mn\""},
                   {"GPU,Price\nH100,$4.5M", "times the shipped price"},
@@ -253,6 +261,18 @@ TEST(PriceLists, UnusedWordsAndDroppedPricesAreNamed) {
            {"GPU,Price\nH100,$3 ($2 reserved for 1 year)", "such as \"($2 reserved"},
            {"GPU,$/GPU/h,$/GPU/mo,Term\nH100,2,900,1 year\nH200,3,950,1 year", ": second prices"},
            {"GPU,Price\nH100,2\nExcludes tax,storage,egress,support", "line 3 \"Excludes tax,"},
+           {"Vendor,GPU,Price,Term\nAcme 3-year,H100,2,on demand", "\"Acme 3-year\""},
+           {"GPU,Price,Notes\nH100,2,\nTotal,2,plus setup fee", "setup fee"},
+           {"GPU,Price\nH100,2\nTotal,502", "\"Total, 502\""},
+           {"GPU,Price,Term\nH100,2,\"1 year, not refundable\"", "\"not refundable\""},
+           {"Acme,Berlin,Paris,London\nGPU,Price\nH100,2", "line 1"},
+           {"GPU,Price\nH100,2\nH100 nodes ship in May, subject to approval", "line 3"},
+           {"GPU,Price,Notes\nH100,2,\nH100 nodes ship in May, subject to approval", "line 3"},
+           {"GPU,Price,Notes\nH100,2,good for CAD", "good for CAD"},
+           {"GPU,Price,Notes\nH100,2,rounded to whole cents", "whole cents"},
+           {"GPU,Price,Notes\nH100,2,see example.com/pricing.php", "pricing.php"},
+           {"GPU,Price,Notes\nH100,2,InfiniBand not included", "not included"},
+           {"Vendor,GPU,Price,Months\na,H100,2,12\nb,H100,2,", "not as the \"12\" above"},
            {"Seoul (KR)\nGPU,Price,Notes\nH100,2,free to try", "line 1"},
            {"GPU,Price,Term\nH100,2,all upfront", "\"all upfront\""},
            {"GPU,Price,Term\nH100,2,?", "\"?\""},
@@ -313,10 +333,12 @@ TEST(PriceLists, NegationsFactorsAndHeadingsEqualTheirPlainForms) {
 }
 
 TEST(PriceLists, ASheetThatLeavesNothingOpenHasNoWarning) {
-  for (const char* table : {"GPU price list (USD)\nGPU,List price per GPU hour,Term\nH100,2,1 year",
-                            "GPU,$/node/hr,Term\n8x H100,$23.92 ($2.99 per GPU),1 year",
-                            "GPU,$/GPU/hr,$/node/month,Term\n8x H100,2,11520,1 year",
-                            "provider,gpu,price,gpus,months\na,H100,2,16,1\nb,H100,3,,"})
+  for (const char* table :
+       {"GPU price list (USD)\nGPU,List price per GPU hour,Term\nH100,2,1 year",
+        "GPU,$/node/hr,Term\n8x H100,$23.92 ($2.99 per GPU),1 year",
+        "GPU,$/GPU/hr,$/node/month,Term\n8x H100,2,11520,1 year",
+        "provider,gpu,price,gpus,months\na,H100,2,16,1\nb,H100,3,,on demand",
+        "Vendor,GPU,Price,Term\nAcme 1-year,H100,$2,1 year\nb,H200,$3,1 year\nTotal,,$5,"})
     // The name decides that the file is a table, and its content whether it is compressed.
     EXPECT_EQ(outcome_of_sheet(table, "q.csv.gz").messages, std::set<std::string>{}) << table;
 }

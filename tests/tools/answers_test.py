@@ -20,7 +20,7 @@ PROGRESS = re.compile(r".*, \d+ s(, about .* left)?$")
 AMOUNT = r"[\d.,]+(?: [kMB]\b)?"
 QUOTES = """provider,gpu,price,gpus,commitment,network
 alpha,H100 SXM,$1.90,16,1 year,3.2 Tbps InfiniBand
-beta,H100 SXM,$2.60,,,8x100G RoCE
+beta,H100 SXM,$2.60,,0,8x100G RoCE
 gamma,A100,1.10,8,1 month,
 """
 SMALL = "--model smollm2-360m"

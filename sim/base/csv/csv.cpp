@@ -339,7 +339,7 @@ std::vector<std::string> CsvTable::missing_columns(std::span<const std::string_v
   return missing;
 }
 
-CsvTable parse_csv(std::string bytes, const std::string& name) {
+CsvTable parse_csv(std::string bytes, const std::string& name, std::vector<CsvRecord>* totals) {
   if (bytes.size() > kMaxCsvBytes) fail(name, 0, "", "is larger than 64 MiB, the size limit");
   const std::string whole = utf8_text(std::move(bytes), name);
   std::string_view text(whole);
@@ -360,7 +360,10 @@ CsvTable parse_csv(std::string bytes, const std::string& name) {
     fit_to_header(table, layout.separator, record);
     table.records.push_back(std::move(record));
   }
-  while (!table.records.empty() && is_row_of_totals(table.records.back())) table.records.pop_back();
+  while (!table.records.empty() && is_row_of_totals(table.records.back())) {
+    if (totals != nullptr) totals->push_back(table.records.back());
+    table.records.pop_back();
+  }
   table.decimal_mark = mark_of(table, layout.separator);
   return table;
 }

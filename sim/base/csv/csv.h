@@ -45,8 +45,10 @@ struct CsvTable {
 /// name, where one is known) when it is no CSV, is too large, names a column twice, or has no
 /// header.
 CsvTable read_csv_file(const std::string& path);
-/// The same for text at hand; `name` stands for the file in messages.
-CsvTable parse_csv(std::string text, const std::string& name);
+/// The same for text at hand; `name` stands for the file in messages. The rows of totals below the
+/// table are added to `totals`, if given.
+CsvTable parse_csv(std::string text, const std::string& name,
+                   std::vector<CsvRecord>* totals = nullptr);
 
 /// One record, cell by cell. An empty cell means "not published" and reads as nothing; a cell that
 /// says something else than its type is an Error(kInput) naming file, line and column.

@@ -188,13 +188,11 @@ class SheetReader {
       if (is_term && term.term.value_or(Term::kOnDemand) == Term::kOnDemand &&
           term.hours + term.billing_hours <= 1)
         continue;
-      if (is_term && term_of_row(row).quoted.term.value_or(Term::kReserved) != Term::kReserved)
+      if (const QuotedTerm own = term_of_row(row).quoted;
+          is_term && (own.hours > 0 || own.term.value_or(Term::kReserved) != Term::kReserved))
         continue;
-      // Another seller's empty cell is the usual way to state no size, or no length of a
-      // commitment.
-      const bool may_span_sellers =
-          is_term && (i == 0 || !is_listed(column.name, "months commitment"));
-      if (may_span_sellers || seller(row).empty() || seller(row) == seller(above))
+      // Another seller's empty cell is the usual way to state no size.
+      if (is_term || seller(row).empty() || seller(row) == seller(above))
         state(row, "an empty \"" + column.name + "\" is taken as " +
                        (is_term ? "no commitment" : "not stated") + ", not as the \"" + text +
                        "\" above it; if the cells were merged, fill in each row");
@@ -277,22 +275,18 @@ class SheetReader {
   void require_dollars_in_context(const QuoteRow& row, const QuoteCell& cell,
                                   const QuoteWords& own) const {
     const auto check = [&](int line, const std::string& text) {
-      const QuoteWords words = quote_words(text);
+      const QuoteWords words = words_without_false_units(text);
       std::string unit = foreign_currency(words);
       const auto says_in = [&](const std::string& name) {
         const QuoteWords phrase = {"in", name};
         return std::search(words.begin(), words.end(), phrase.begin(), phrase.end()) != words.end();
       };
-      // These codes are more often a country, a file type or a word.
-      if (is_listed(unit, "kr php try ron cop") && words.size() > 1 && !says_in(unit) &&
-          !has_word(words, "price prices currency per"))
-        unit.clear();
       // A "$" at the price rules out the euro, but not another dollar. "A $5 fee" names no "A$".
       if (has_word(own, "usd") || says_in("usd") || (has_word(words, "usd") && !says_in(unit)) ||
           (has_word(own, "$") && !is_listed(unit, "*d *$ *dollar mxn clp ars cop")) ||
           lower_case(text).find(unit) == std::string::npos)
         unit.clear();
-      if (unit.empty()) unit = money_scale(words);
+      if (unit.empty() && !money_scale(quote_words(text)).empty()) unit = money_scale(words);
       if (!unit.empty())
         throw row.error(cell, "may be in \"" + unit + "\", as line " + std::to_string(line) +
                                   " says; give the prices in USD, and remove that text");

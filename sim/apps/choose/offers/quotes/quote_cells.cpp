@@ -115,6 +115,23 @@ std::string_view word_for_symbol(std::string_view symbol) {
   return symbol;
 }
 
+/// Rewrites the first number of a price so that it is one word: "14 300 USD" becomes "14'300 USD",
+/// and "14.300,-" becomes "14.300,00-".
+std::string with_joined_amount(const std::string& text) {
+  const std::size_t begin = text.find_first_of("0123456789");
+  if (begin == std::string::npos) return text;
+  std::string number(leading_number(std::string_view(text).substr(begin), /*joins_words=*/true));
+  std::string rest = text.substr(begin + number.size());
+  // In "$2 365 days", the second number has its own unit.
+  if (const QuoteWords next = quote_words(rest);
+      next.empty() || (hours_in_unit(next[0]) == 0 && !is_listed(next[0], "gpu gpus x") &&
+                       !is_listed(next[0], kNodeWords)))
+    std::ranges::replace(number, ' ', '\'');
+  if (is_listed(rest, ",-* .-* ,–* .–* ,—* .—*") && number.find(rest[0]) == std::string::npos)
+    rest.insert(1, "00");
+  return text.substr(0, begin) + number + rest;
+}
+
 }  // namespace
 
 QuoteWords quote_words(const std::string& text) {
@@ -206,6 +223,33 @@ std::string money_scale(const QuoteWords& words) {
       return words[i];
   }
   return "";
+}
+
+QuoteWords words_without_false_units(const std::string& text) {
+  const QuoteWords all = quote_words(text);
+  const bool is_about_prices = all.size() == 1 || has_word(all, "price prices currency per");
+  QuoteWords kept;
+  for (const std::string& clause : split_at(lower_case(text), ",;()")) {
+    const QuoteWords words = quote_words(clause);
+    const auto at = [&](std::size_t i) { return i < words.size() ? words[i] : ""; };
+    const auto is_money = [](const std::string& word) {
+      return begins_with_digit(word) ||
+             is_listed(word, "$ us usd dollar* pric* rate* amount* currency");
+    };
+    const auto is_unit = [&](std::size_t i) {
+      // Two letters on their own are usually a country.
+      if (words.size() == 1) return is_about_prices || words[i].size() > 2;
+      const std::string before = i > 0 ? words[i - 1] : "";
+      if (clause.find(before + "." + words[i]) != std::string::npos) return false;
+      return is_listed(before, "in is are") || is_money(before) || is_money(at(i + 1)) ||
+             (at(i + 1) == "per" && read_price_unit({"per", at(i + 2)}).rest.empty());
+    };
+    // These units are also ordinary words, so their position decides.
+    for (std::size_t i = 0; i < words.size(); ++i)
+      if (!is_listed(words[i], "kr php try ron cop cad cents") || is_unit(i))
+        kept.push_back(words[i]);
+  }
+  return kept;
 }
 
 QuotedTerm read_term(const QuoteWords& given, double unit_hours) {
@@ -327,7 +371,7 @@ QuotedPrice read_price(const std::string& text, DecimalMark mark) {
   const std::size_t aside = text.find('(');
   const bool repeats = aside != std::string::npos && text.find('$') < aside &&
                        text.find('$', aside) != std::string::npos;
-  QuoteWords words = quote_words(repeats ? text.substr(0, aside) : text);
+  QuoteWords words = quote_words(with_joined_amount(repeats ? text.substr(0, aside) : text));
   QuotedPrice price;
   if (repeats) price.aside = text.substr(aside);
   auto number = std::ranges::find_if(words, begins_with_digit);

@@ -49,6 +49,10 @@ std::string foreign_currency(const QuoteWords& words);
 /// Returns the word that scales the dollar, such as "k" in "$k" or "cents", or "".
 std::string money_scale(const QuoteWords& words);
 
+/// Splits free text into words, without those that only look like a currency or a scale, as in "for
+/// CAD users" and "pricing.php".
+QuoteWords words_without_false_units(const std::string& text);
+
 struct QuotedTerm {
   std::optional<Term> term = {};
   double hours = 0;  ///< the stated length of the commitment

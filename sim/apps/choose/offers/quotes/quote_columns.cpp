@@ -1,7 +1,9 @@
 #include "sim/apps/choose/offers/quotes/quote_columns.h"
 
 #include <algorithm>
+#include <cmath>
 #include <optional>
+#include <utility>
 
 #include "sim/base/file_io.h"
 #include "sim/base/nearest_name.h"
@@ -93,6 +95,53 @@ bool is_running_text(const std::string& line) {
   return text != " " && !first_invalid_utf8(text);
 }
 
+bool has_amount_cell(const std::string& line) {
+  return std::ranges::any_of(split_at(line, ",;|\t"), [](const std::string& cell) {
+    return read_price(cell, DecimalMark::kPoint).amount.has_value();
+  });
+}
+
+/// Returns whether `line` has a GPU's name as a whole cell or beside an amount, and not only within
+/// a sentence.
+bool may_be_quote_row(const std::string& line, const GpuCatalog& gpus) {
+  const std::vector<std::string> cells = split_at(line, ",;\t");
+  const bool has_amount = has_amount_cell(line);
+  return line.find_first_of(",;\t") != std::string::npos &&
+         std::ranges::any_of(cells, [&](const std::string& cell) {
+           const DescribedGpu name = read_gpu_name(cell, gpus);
+           return !name.model.empty() && (has_amount || !name.has_unknown_words);
+         });
+}
+
+int unquoted_commas(const std::string& line) {
+  int commas = 0;
+  bool is_quoted = false;
+  for (const char c : line) {
+    if (c == '"') is_quoted = !is_quoted;
+    if (c == ',' && !is_quoted) ++commas;
+  }
+  return commas;
+}
+
+/// Returns whether each cell after the label of `total` is only the sum of its column.
+bool is_plain_sum(const CsvRecord& total, const CsvTable& table) {
+  bool is_label = true;
+  for (std::size_t i = 0; i < total.fields.size(); ++i) {
+    if (is_blank_cell(total.fields[i]) || std::exchange(is_label, false)) continue;
+    const auto price_in = [&](const CsvRecord& record) {
+      return read_price(replaced_everywhere(record.fields[i], kWideDollar, "$"),
+                        table.decimal_mark);
+    };
+    double sum = 0;
+    for (const CsvRecord& record : table.records) sum += price_in(record).amount.value_or(0);
+    const QuotedPrice stated = price_in(total);
+    if (!stated.amount || std::abs(*stated.amount - sum) > 0.005 || !stated.aside.empty() ||
+        !stated.unit.rest.empty())
+      return false;
+  }
+  return true;
+}
+
 /// Parses `text` into `sheet.table`, and moves its titles, comments and footnotes to
 /// `sheet.captions`. Returns the header's line.
 std::string parse_with_captions(std::string_view text, const std::string& path, QuoteSheet& sheet) {
@@ -102,45 +151,55 @@ std::string parse_with_captions(std::string_view text, const std::string& path, 
     for (std::string_view rest = text; !rest.empty();)
       visit(++number, std::string(take_until('\n', rest)));
   };
-  // A footnote that is wider than the rows must be found first, or it would become the header.
-  int last_row = 0;
-  std::ptrdiff_t row_commas = 0;
+  // A caption that is wider than the rows must be found first, or it would become the header.
+  int last_row = 0, row_commas = 0, likely_header = 0;
+  bool are_rows_spaced = false;
   for_each_line([&](int number, const std::string& line) {
-    const auto is_amount = [](const std::string& cell) {
-      return read_price(cell, DecimalMark::kPoint).amount.has_value();
-    };
-    if (std::ranges::none_of(split_at(line, ",;|\t"), is_amount)) return;
+    if (!has_amount_cell(line)) return;
     last_row = number;
-    row_commas = std::ranges::count(line, ',');
+    row_commas = unquoted_commas(line);
+    are_rows_spaced = is_running_text(line);
   });
+  for_each_line([&](int number, const std::string& line) {
+    if (likely_header == 0 && number < last_row && unquoted_commas(line) == row_commas &&
+        split_at(line, ",;|\t").size() > 1 && !has_amount_cell(line))
+      likely_header = number;
+  });
+  const auto is_outside_table = [&](int number, const std::string& line) {
+    if (last_row == 0 || (number >= likely_header && number <= last_row) ||
+        line.find_first_of("\";|\t") != std::string::npos || first_invalid_utf8(line))
+      return false;
+    const bool is_wide = unquoted_commas(caption_text(line)) > row_commas;
+    const bool names_gpu = !read_gpu_name(line, sheet.gpus).model.empty();
+    if (number < likely_header) return is_wide && !(names_gpu && has_amount_cell(line));
+    return (is_wide && !names_gpu) ||
+           ((is_wide || !are_rows_spaced) && line.find(", ") != std::string::npos &&
+            is_running_text(line) && !may_be_quote_row(line, sheet.gpus));
+  };
   bool is_in_cell = false;
   for_each_line([&](int number, const std::string& line) {
     const bool has_mark = line.starts_with('*') || is_listed(lower_case(line), "#* //* †* note:*");
-    const bool is_wide = last_row > 0 && number > last_row &&
-                         std::ranges::count(caption_text(line), ',') > row_commas &&
-                         line.find_first_of("\";|\t") == std::string::npos &&
-                         !first_invalid_utf8(line) && read_gpu_name(line, sheet.gpus).model.empty();
-    if (!is_in_cell && (is_wide || (has_mark && is_running_text(line) &&
-                                    !lower_case(line).starts_with("# gpus,"))))
+    if (!is_in_cell &&
+        (is_outside_table(number, line) ||
+         (has_mark && is_running_text(line) && !lower_case(line).starts_with("# gpus,"))))
       sheet.captions[number] = caption_text(line);
     else if (std::ranges::count(line, '"') % 2 == 1)
       is_in_cell = !is_in_cell;
   });
+  std::vector<CsvRecord> totals;
   for (int attempt = 0; sheet.table.header.empty(); ++attempt) {
     std::string rows;
     for_each_line([&](int number, const std::string& line) {
       rows += (sheet.captions.contains(number) ? "" : line) + "\n";
     });
     try {
-      sheet.table = parse_csv(replaced_everywhere(rows, "$", kWideDollar), path);
+      sheet.table = parse_csv(replaced_everywhere(rows, "$", kWideDollar), path, &totals);
     } catch (const Error& error) {
       // A malformed line is a footnote, unless it may be the header or a row that lacks cells.
       bool is_footnote = false;
       for_each_line([&](int number, const std::string& line) {
         if (number != error.problems().front().line || number == 1) return;
-        const bool may_be_row = line.find_first_of(",;\t") != std::string::npos &&
-                                !read_gpu_name(line, sheet.gpus).model.empty();
-        if (!may_be_row &&
+        if (!may_be_quote_row(line, sheet.gpus) &&
             (is_running_text(line) || (line.starts_with('*') && !first_invalid_utf8(line))))
           is_footnote = sheet.captions.emplace(number, caption_text(line)).second;
       });
@@ -154,11 +213,15 @@ std::string parse_with_captions(std::string_view text, const std::string& path, 
   for_each_line([&](int number, const std::string& line) {
     if (number < sheet.table.header_line) sheet.captions[number] = caption_text(line);
     if (number == sheet.table.header_line) header = line;
-    // parse_csv() drops a row of totals, which may be the only one that names the currency.
-    if (!sheet.table.records.empty() && number > sheet.table.records.back().line &&
-        !foreign_currency(quote_words(line)).empty())
-      sheet.captions[number] = caption_text(line);
   });
+  // A row of totals may be the only one that has a fee or names the currency.
+  for (const CsvRecord& total : totals) {
+    if (is_plain_sum(total, sheet.table)) continue;
+    std::string cells;
+    for (const std::string& cell : total.fields)
+      if (!cell.empty()) cells += cell + ", ";
+    sheet.captions[total.line] = caption_text(replaced_everywhere(cells, kWideDollar, "$"));
+  }
   return header;
 }
 

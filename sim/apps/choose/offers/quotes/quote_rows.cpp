@@ -123,14 +123,42 @@ QuotedTerm term_in(const QuoteRow& row, const QuoteCell& cell) {
   QuotedTerm term = read_term(quote_words(cell.text), unit);
   // Unknown words such as "dedicated" next to a recognized term get a warning. Reject qualifiers
   // that change its meaning, as in "12 months or less".
+  // A "not" in a clause after the length, as in "1 year, not refundable", is about something else.
+  const QuoteWords words = quote_words(cell.text),
+                   lead = quote_words(cell.text.substr(0, cell.text.find_first_of(",;(")));
   const bool is_qualified =
-      has_word(quote_words(cell.text), "or up max maximum under less not except after negotiable");
+      has_word(words, "or up max maximum under less except after negotiable") ||
+      has_word(read_term(lead, unit).hours > 0 ? lead : words, "not");
   if (!term.is_readable || cell.text.starts_with('-') ||
       (!term.unused.empty() && (is_qualified || (!term.term && term.hours == 0))))
     throw row.error(cell,
                     "is not one term; write it as in \"on demand\", \"spot\", \"6 months\" or "
                     "\"1 year\"");
   return term;
+}
+
+/// Returns the cells of free text that are copied to the offer, such as the vendor's name.
+std::vector<QuoteCell> label_cells(const QuoteRow& row) {
+  std::vector<QuoteCell> cells = row.cells(ColumnRole::kField);
+  std::erase_if(cells, [](const QuoteCell& cell) {
+    return !is_listed(cell.column->field, "name provider region comment");
+  });
+  return cells;
+}
+
+/// Returns whether the label `words` mentions a term or a length other than that of `row`.
+bool names_other_term(const QuoteWords& words, const QuoteRow& row) {
+  if (!row.field("min_hours").empty() || !row.field("capital").empty()) return false;
+  const QuotedTerm named = read_term(words), used = term_of_row(row).quoted;
+  const double hours = std::max(used.hours, used.billing_hours);
+  // Single letters are no units here, because of names such as "us-east-1d".
+  for (std::size_t i = 1; i < words.size(); ++i)
+    if (const double length = read_term({words[i - 1], words[i]}).hours;
+        length >= 24 && length != hours && !is_listed(words[i], "h d w m"))
+      return true;
+  return read_term(words_except(words, "d w m y")).billing_hours > std::max(hours, 1.0) ||
+         (named.term &&
+          named.term != used.term.value_or(hours > 1 ? Term::kReserved : Term::kOnDemand));
 }
 
 }  // namespace
@@ -275,6 +303,10 @@ RowTerm term_of_row(const QuoteRow& row) {
       if (role != ColumnRole::kRemark && names_spot(quote_words(cell.text)))
         return {{.term = Term::kSpot}, cell};
     }
+  if (row.field("min_hours").empty() && row.field("capital").empty())
+    for (const QuoteCell& cell : label_cells(row))
+      if (const double hours = commitment_hours(cell.text); hours > 0)
+        return {{.hours = hours}, cell};
   return all;
 }
 
@@ -344,7 +376,11 @@ std::vector<QuoteCell> unused_text_of_row(const QuoteRow& row) {
                            has_word(quote_words(cell.text), kQuoteNegations);
     return whole_if(!is_blank_cell(cell.text) && is_unread, cell);
   });
-  // Free text is cited if it is about money or terms, or has a memory size that was not trusted.
+  for (const QuoteCell& cell : label_cells(row))
+    if (names_other_term(quote_words(cell.text), row))
+      unused.push_back({cell.column, cited_words(whole_if(true, cell))});
+  // Free text is cited if it is about money or terms, denies something, or has a memory size that
+  // was not trusted.
   for (const ColumnRole role : {ColumnRole::kRemark, ColumnRole::kProduct})
     add(role, [&](const QuoteCell& cell) {
       const QuoteWords words = quote_words(cell.text);
@@ -352,7 +388,9 @@ std::vector<QuoteCell> unused_text_of_row(const QuoteRow& row) {
       const DescribedGpu name = read_gpu_name(cell.text, row.known_gpus());
       return whole_if(cell.column != of_row.cell.column &&
                           (term.term || term.hours > 0 ||
-                           (role == ColumnRole::kRemark && term.billing_hours > 1) ||
+                           (role == ColumnRole::kRemark &&
+                            (term.billing_hours > 1 || has_word(words, kQuoteNegations) ||
+                             !foreign_currency(words).empty() || !money_scale(words).empty())) ||
                            has_word(words, "$ usd % per min minimum") ||
                            (name.has_unknown_words && !name.memory.empty())),
                       cell);

@@ -79,8 +79,8 @@ struct RowTerm {
 };
 
 /// Returns the row's rental term and commitment, combined from all its term columns. If these state
-/// no commitment, it also looks in remarks and product names. Throws Error(kInput) if a term cannot
-/// be parsed or two cells contradict each other.
+/// no commitment, it also looks in remarks and in the names of the product and the vendor. Throws
+/// Error(kInput) if a term cannot be parsed or two cells contradict each other.
 RowTerm term_of_row(const QuoteRow& row);
 
 /// Returns the row's description of the network, such as "8x400G InfiniBand", or "" if it has none.
