@@ -152,6 +152,14 @@ TEST(ProfileCommand, ATableOfGemmTimesBecomesAProfile) {
   EXPECT_EQ(point.member("condition")->as_string(), "training");
 }
 
+TEST(ProfileCommand, AMeasurementKeepsAFileOfAnotherKind) {
+  const ScratchFolder folder;
+  const std::string file = folder.write("notes.txt", "mine");
+  EXPECT_EQ(run({"--for", "live-tiny-1", "--again", "-o", file}).exit_code, 2);
+  EXPECT_EQ(run({"--overlap", "--stack", "megatron-lm", "-o", file}).exit_code, 2);
+  EXPECT_EQ(read_text_file(file, 100), "mine");
+}
+
 TEST(ProfileCommand, ATransferIsGradedSoAndPredicts) {
   const Scratch file("transferred");
   const ProgramRun ran =

@@ -335,6 +335,10 @@ TEST_F(ProfileOnGpu, OverlapPrintsRatesAndWritesAStackThatIsSound) {
   const ProgramRun ran = run({"--overlap", "--stack", "megatron-lm", "--channels", "16", "--rounds",
                               "2", "-o", stack, "--json"});
   ASSERT_EQ(ran.exit_code, 0) << ran.err;
+  EXPECT_EQ(
+      run({"--overlap", "--stack", "megatron-lm", "--channels", "16", "--rounds", "2", "-o", stack})
+          .exit_code,
+      0);
   // The simulated reduction takes 16 of 100 SMs, and 0.96 of 4 TB/s; 16 % of 108 SMs are 17.3.
   // A message takes 4 of 100.
   const JsonValue result = document(ran.out);

@@ -7,6 +7,7 @@
 
 #include "sim/apps/fit/calibration/kernels/anchored_transfer.h"
 #include "sim/apps/fit/validation/tables/kernel_rows.h"
+#include "sim/base/copy_json.h"
 #include "sim/base/csv/csv.h"
 #include "sim/base/named_by.h"
 #include "sim/base/output/output_path.h"
@@ -22,6 +23,9 @@
 
 namespace stepcast::cli {
 namespace {
+
+constexpr const char* kTransferSource = "transferred from ";
+constexpr const char* kAnchorsSource = "the GEMM times in ";
 
 MeasuredKernels read_gemm_times(const CsvTable& table, const Device& device, TimedUnder condition) {
   MeasuredKernels gemms;
@@ -129,6 +133,7 @@ int profile_from_files(const TransferArguments& arguments, const std::string& ou
     throw Error(
         ErrorKind::kUsage,
         "--anchors-condition training does not apply to a transfer; remove --transfer-from");
+  require_replaceable(output, "gemm", {kTransferSource, kAnchorsSource});
   const Library library = find_library();
   const Device to = named_by("--to", [&] { return load_device(arguments.to, library); });
   const Condition condition =
@@ -140,7 +145,7 @@ int profile_from_files(const TransferArguments& arguments, const std::string& ou
     require_of_a_kind(from, to);
     save_profile(output,
                  transfer_anchored(source, from, to, read_anchors(arguments, to), condition),
-                 "transferred from " + source.name + " (" + from.name + ")");
+                 kTransferSource + source.name + " (" + from.name + ")");
     return 0;
   }
   const std::vector<MeasuredKernel> gemms = read_anchors(arguments, to);
@@ -148,7 +153,7 @@ int profile_from_files(const TransferArguments& arguments, const std::string& ou
     throw Error(ErrorKind::kInput, arguments.anchors + ": has no GEMM times; add at least one");
   const DeviceProfile profile = with_gemm_times(default_profile(to, library), to, gemms, condition);
   const std::string file = output.empty() ? new_profile_file() : output;
-  if (!file.empty()) save_profile(file, profile, "the GEMM times in " + arguments.anchors);
+  if (!file.empty()) save_profile(file, profile, kAnchorsSource + arguments.anchors);
   std::vector<TimedKernel> timed;
   for (const MeasuredKernel& gemm : gemms)
     timed.push_back({.kernel = gemm.kernel, .time = gemm.time, .condition = condition});
@@ -158,6 +163,20 @@ int profile_from_files(const TransferArguments& arguments, const std::string& ou
                                          file);
   print(speeds_table(to, timed, library) + "\n" + profile_command_text(command));
   return 0;
+}
+
+void require_replaceable(const std::string& output, std::string_view path,
+                         const std::vector<std::string>& sources) {
+  if (!is_existing_file(output)) return;
+  check_derived_output(output, [&](std::string_view start) {
+    if (start.empty()) return true;
+    const JsonValue root = read_json_file(output).root();
+    const auto value = member_at(root, path);
+    if (!value) return root.is_object() && root.keys().empty();
+    return std::ranges::any_of(sources, [&](const std::string& source) {
+      return json_or_text(*value).find(source) != std::string::npos;
+    });
+  });
 }
 
 std::string new_profile_file() {

@@ -20,6 +20,11 @@ struct TransferArguments {
 /// Derives a profile from another device's profile, from a table of kernel times, or from both.
 int profile_from_files(const TransferArguments& arguments, const std::string& output);
 
+/// Throws Error(kUsage) unless `output` is new, empty, a stream or an earlier output, which has one
+/// of `sources` in its field `path`.
+void require_replaceable(const std::string& output, std::string_view path,
+                         const std::vector<std::string>& sources);
+
 /// Returns an unused file name in the working directory. Warns and returns "" if that is read-only.
 std::string new_profile_file();
 

@@ -32,6 +32,8 @@
 namespace stepcast::cli {
 namespace {
 
+constexpr const char* kMeasuredSource = "stepcast profile on ";
+
 struct ProfileArguments : RecordProfileArguments {
   GpuChoice gpu_choice;
   bool overlap = false;
@@ -93,6 +95,7 @@ std::unique_ptr<DeviceProfile> profile_to_update(const ProfileArguments& argumen
                                                  const ProfileTarget& target) {
   if (!is_existing_file(arguments.output)) return nullptr;
   if (!is_device_profile(arguments.output)) {
+    require_replaceable(arguments.output, "gemm", {kMeasuredSource});
     std::fprintf(stderr, "%s: is not a valid device profile, so --again keeps nothing of it\n",
                  arguments.output.c_str());
     return nullptr;
@@ -270,9 +273,9 @@ int measure(ProfileArguments arguments) {
   std::exception_ptr not_written;
   try {
     if (!arguments.output.empty())
-      save_profile(arguments.output, fitted.profile,
-                   "stepcast profile on " + target->machine() +
-                       (base ? ", over the profile " + base->name : ""));
+      save_profile(
+          arguments.output, fitted.profile,
+          kMeasuredSource + target->machine() + (base ? ", over the profile " + base->name : ""));
   } catch (const Error&) {
     not_written = std::current_exception();
     use.predict_command.clear();

@@ -10,6 +10,7 @@
 #include "sim/base/output/output_path.h"
 #include "tools/cli/commands.h"
 #include "tools/cli/common/stack_file.h"
+#include "tools/cli/profile_files.h"
 
 namespace stepcast::cli {
 namespace {
@@ -100,11 +101,12 @@ std::string document(const OverlapRun& run, const GpuFacts& gpu, const StackProf
   return json.text();
 }
 
+constexpr const char* kOverlapSource = ", slowdowns measured by stepcast profile --overlap on ";
+
 void write_stack(const OverlapArguments& arguments, const std::string& output, StackProfile stack,
                  const GpuFacts& gpu, const Library& library) {
   stack.name = name_for_contents(output);
-  const std::string source = "costs of " + arguments.stack +
-                             ", slowdowns measured by stepcast profile --overlap on " + gpu.name;
+  const std::string source = "costs of " + arguments.stack + kOverlapSource + gpu.name;
   write_output(output, stack_file_text(arguments.stack, stack, source, library),
                "stack with these slowdowns:");
 }
@@ -117,6 +119,7 @@ int measure_overlap_command(const OverlapArguments& arguments, const GpuChoice& 
     throw Error(ErrorKind::kUsage,
                 "--overlap -o FILE writes a stack: use --stack to name the software stack profile "
                 "to which the measured slowdowns are added");
+  require_replaceable(output.output, "costs", {kOverlapSource});
   const Library library = find_library();
   StackProfile stack;
   if (!arguments.stack.empty())
