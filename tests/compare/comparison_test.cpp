@@ -135,6 +135,7 @@ TEST(Comparison, MostlyDisturbedRunIsNotMeasurable) {
   const LiveComparison comparison = compare(run.scenario, run.job, run.outcome);
   EXPECT_NE(comparison.not_measurable.find("3 of 4 steps"), std::string::npos)
       << comparison.not_measurable;
+  EXPECT_TRUE(comparison.worth_another_try);
   EXPECT_TRUE(comparison.parts.phases.empty());
 }
 
