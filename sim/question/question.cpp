@@ -213,9 +213,6 @@ MeasuredRuns add_training_runs(ScenarioSource& source, const Question& question,
   if (!measurements.runs.empty()) measurements.drop_runs_held_by(source, context.library);
   std::ranges::move(measurements.profiles, std::back_inserter(source.changes));
   store_runs(std::move(measurements.runs), source);
-  // A probe folder can bring new profiles, and a run can name some that the question lacks.
-  if (!context.topology.empty() || !question.compared_topologies.empty())
-    update_stored_runs(source, question, context.library, context.notes);
   return std::move(measurements.judged);
 }
 
@@ -299,8 +296,6 @@ ScenarioSource resolve(const Question& question, const Library& library) {
   for (const Note& omission : omissions) notes.add(omission);
   if (!question.has_several_clusters) check_own_rent(question, source, library, notes);
   update_stored_runs(source, question, library, notes);
-  if (question.measured.empty())
-    warn_of_stored_ratios(source, question.sets, "rl.observations", library, notes);
   AskedJob job(source, question, library, notes);
   if (!question.measured.empty() || ((question.learns_from_scenario || question.shows_verdicts) &&
                                      states_own_run(question, library))) {
@@ -324,6 +319,9 @@ ScenarioSource resolve(const Question& question, const Library& library) {
     MeasuredRuns judged = source.is_rl(library) ? add_rl_runs(source, question.measured, context,
                                                               typed_response_length(question))
                                                 : add_training_runs(source, question, context);
+    // A probe folder can bring new profiles, and a run can name some that the question lacks.
+    if (!topology.empty() || !question.compared_topologies.empty())
+      update_stored_runs(source, question, library, notes);
     // A log that describes its own run lacks the environment that the job's script sets.
     for (MeasuredRun& run : judged.runs)
       for (const Note& omission : omissions)

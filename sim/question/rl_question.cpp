@@ -140,21 +140,23 @@ class RlDefaults : AssumedValues {
   const Library& library_;
 };
 
-RlScenario measured_rl_run(const std::string& path, const MeasurementContext& context,
-                           std::int64_t response_length) {
+ScenarioSource measured_rl_run(const std::string& path, const MeasurementContext& context,
+                               std::int64_t response_length) {
   const auto refuse = [&](const std::string& why) {
     throw Error(ErrorKind::kInput, {{.file = path, .message = why}});
   };
   if (is_typed_value(path)) {
-    RlScenario job = context.job->subject_of(path).load_rl(context.library);
-    const LogMeasurement typed = typed_measurement(path, job.trainer, context.readings);
+    ScenarioSource job = context.job->subject_of(path);
+    const LogMeasurement typed =
+        typed_measurement(path, job.load_rl(context.library).trainer, context.readings);
     if (typed.times.is_from_throughput || typed.figures.step_time == Seconds(0) ||
         typed.figures.peak_memory > Bytes(0))
       refuse(
           "is not a step time, the only figure of an RL run that can be typed; write one such as "
           "95s");
-    job.rl.measured = {};
-    job.rl.measured.step_time = typed.figures.step_time;
+    job.scenario = job.as_argument(context.library);
+    job.changes = {R"(rl.measured={"step_time": ")" +
+                   number_text(typed.figures.step_time.value(), 12) + " s\"}"};
     return job;
   }
   std::string scenario = path;
@@ -177,14 +179,12 @@ RlScenario measured_rl_run(const std::string& path, const MeasurementContext& co
         "is neither a log of verl nor a scenario with rl.measured, and an RL question learns only "
         "from those");
   }
-  RlScenario run = load_rl_scenario(scenario, context.library);
-  if (const Changes profiles = context.profiles.changes_for(run.trainer); !profiles.empty())
-    run = load_rl_scenario(scenario, context.library, profiles);
+  const RlScenario run = load_rl_scenario(scenario, context.library);
   if (run.rl.measured.step_time == Seconds(0))
     refuse(
         "has no measured step; a log needs a step after the first that has neither a validation "
         "nor a checkpoint");
-  return run;
+  return {scenario, context.profiles.changes_for(run.trainer)};
 }
 
 /// Returns `path`, or the scenarios and logs in it if it is a folder.
@@ -249,7 +249,8 @@ class RlRuns {
   void add(const std::string& file, MeasuredRuns& judged) {
     if (context_.on_work) context_.on_work("simulating " + file);
     spool_if_piped(file);
-    const RlScenario run = measured_rl_run(file, context_, response_length_);
+    const ScenarioSource source = measured_rl_run(file, context_, response_length_);
+    const RlScenario run = source.load_rl(context_.library);
     const RlPrediction prediction = finish_prediction(run, rl_work(run));
     const Seconds measured = run.rl.measured.step_time, simulated = prediction.report.step_time;
     MeasuredRun one = judged_rl_run(file, run, prediction);
@@ -266,14 +267,15 @@ class RlRuns {
     if (const std::string reason = wrong_phases_text(run.rl, prediction.simulated); !reason.empty())
       return context_.notes.leave_out(kImplausibleRun, file + ": " + reason, {{"file", file}});
     runs_.push_back({.file = file, .observation = std::move(step)});
-    details_[file] = {observation_of(run, prediction.simulated),
-                      file + ": its responses have " + with_thousands(run.rl.responses.mean) +
-                          " tokens; the question keeps its own --response-length"};
+    details_[file] = {
+        stored_rl_run(observation_of(run, prediction.simulated), source, context_.library),
+        file + ": its responses have " + with_thousands(run.rl.responses.mean) +
+            " tokens; the question keeps its own --response-length"};
   }
 
-  std::vector<RlObservation> checked() {
+  std::vector<std::string> checked() {
     drop_repeated_and_outlying_runs(runs_, context_.notes);
-    std::vector<RlObservation> observations;
+    std::vector<std::string> observations;
     for (const CheckedRun& run : runs_) {
       const auto& [observation, summary] = details_.at(run.file);
       if (!is_typed_value(run.file))
@@ -289,8 +291,8 @@ class RlRuns {
   const MeasurementContext& context_;
   const std::int64_t response_length_;
   std::vector<CheckedRun> runs_;
-  // Maps each run's file to its measured / simulated time ratios and to a summary for the user.
-  std::map<std::string, std::pair<RlObservation, std::string>> details_;
+  // Maps each run's file to its element of `rl.observations` and to a summary for the user.
+  std::map<std::string, std::pair<std::string, std::string>> details_;
 };
 
 }  // namespace
@@ -319,10 +321,10 @@ MeasuredRuns add_rl_runs(ScenarioSource& source, std::span<const std::string> pa
           judged_rl_run(job.trainer.name, job, finish_prediction(job, rl_work(job))));
     return judged;
   }
-  const std::vector<RlObservation> observations = runs.checked();
+  const std::vector<std::string> observations = runs.checked();
   if (observations.empty())
     reject_without_runs(paths, std::span(context.notes.all()).subspan(earlier_notes));
-  source.changes.push_back("rl.observations=" + observations_json(observations));
+  store_rl_runs(observations, source);
   return judged;
 }
 

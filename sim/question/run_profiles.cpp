@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cmath>
 
+#include "sim/apps/rl/rl/rl_prediction.h"
 #include "sim/base/copy_json.h"
 #include "sim/base/fingerprint.h"
 #include "sim/base/plain_text.h"
@@ -36,13 +37,15 @@ UsedProfiles::Profile used_profile(const JsonValue& scenario, const std::string&
 }
 
 /// Copies a scenario without its measurements, which are large and may hold scenarios themselves.
-void copy_without_measurements(JsonWriter& json, const JsonValue& value) {
+/// Keeps `rl.measured`, the only record of the times of an RL run.
+void copy_without_measurements(JsonWriter& json, const JsonValue& value, bool is_rl = false) {
   if (!value.is_object()) return copy_json(json, value);
   json.begin_object();
   for (const std::string& key : value.keys())
-    if (!is_listed(key, "measured measured_runs device_profile")) {
+    if (!is_listed(key, is_rl ? "observations"
+                              : "measured measured_runs device_profile optional_device_profile")) {
       json.key(key);
-      copy_without_measurements(json, *value.member(key));
+      copy_without_measurements(json, *value.member(key), key == "rl");
     }
   json.end_object();
 }
@@ -60,23 +63,44 @@ void warn_of_fitted_costs(const std::string& stack, Notes& notes) {
                         notes);
 }
 
-/// Simulates `run` again unless it has the profiles `asked`, and returns whether it has changed.
-/// Throws Error if its scenario is missing or cannot be loaded.
-bool follow_profiles(Observation& run, const UsedProfiles& asked, const Library& library,
-                     Notes& notes) {
-  if (run.time_ratio == 0 || run.regime.gpu != asked.gpu) return false;
-  const JsonValue inputs = parse_json(run.inputs.empty() ? "{}" : run.inputs, run.name).root();
-  const bool has_other_network = run.regime.cluster == asked.cluster && run.regime.gpus > 1 &&
-                                 text_at_path(inputs, "network_hash") != asked.network.hash;
-  if (!has_other_network && text_at_path(inputs, "device_hash") == asked.device.hash) return false;
+void warn_of_kept_run(const std::string& name, const Error& error, Notes& notes) {
+  warn_of_other_profile("the stored run " + name +
+                            " cannot be simulated with the profiles of this job (" +
+                            error.problems().front().text() +
+                            "), so a slow GPU or network can count twice; give the run to "
+                            "--measured or `stepcast fit` with the original stack",
+                        notes);
+}
+
+/// Returns the scenario in `stored` (stored_inputs()) with the profiles `asked`, or nothing if it
+/// has them already. Throws Error if the scenario is missing.
+std::optional<ScenarioSource> source_with_profiles(const std::string& stored, bool uses_network,
+                                                   const UsedProfiles& asked,
+                                                   const Library& library) {
+  const JsonValue inputs = parse_json(stored.empty() ? "{}" : stored, "inputs").root();
+  const bool has_other_network =
+      uses_network && text_at_path(inputs, "network_hash") != asked.network.hash;
+  if (!has_other_network && text_at_path(inputs, "device_hash") == asked.device.hash) return {};
   ScenarioSource source{text_at_path(inputs, "scenario"), {}};
-  if (!source.scenario.starts_with('{') || run.tokens_per_gpu_s == 0)
+  if (!source.scenario.starts_with('{'))
     throw Error(ErrorKind::kInput, "only its ratio to an earlier simulation is stored");
   if (library.confined)
     throw Error(ErrorKind::kInput, "its scenario could name files outside its folder");
   if (!asked.device.hash.empty()) source.changes.push_back("device_profile=" + asked.device.json);
   if (has_other_network) source.changes.push_back("network_profile=" + asked.network.json);
-  const Scenario scenario = source.load(library);
+  return source;
+}
+
+/// Simulates `run` again unless it has the profiles `asked`, and returns whether it has changed.
+/// Throws Error if its scenario is missing or cannot be loaded.
+bool follow_profiles(Observation& run, const UsedProfiles& asked, const Library& library,
+                     Notes& notes) {
+  if (run.regime.gpu != asked.gpu) return false;
+  const auto source = source_with_profiles(
+      run.inputs, run.regime.cluster == asked.cluster && run.regime.gpus > 1, asked, library);
+  if (!source) return false;
+  if (run.tokens_per_gpu_s == 0) throw Error(ErrorKind::kInput, "its throughput is not stored");
+  const Scenario scenario = source->load(library);
   const Report report = predict(scenario).report;
   const Seconds measured(report.facts->tokens / (run.tokens_per_gpu_s * run.regime.gpus));
   const double ratio = measured / report.step_time;
@@ -86,25 +110,76 @@ bool follow_profiles(Observation& run, const UsedProfiles& asked, const Library&
     warn_of_fitted_costs(scenario.stack.name, notes);
   run.time_ratio = ratio;
   run.regime = report.regime;
-  run.inputs = stored_inputs(source, library);
+  run.inputs = stored_inputs(*source, library);
   return true;
 }
 
-/// Returns the profiles of the compared cluster on which `run` was measured, or else of the first
-/// one with its GPU. Without either, it gets the shipped device profile.
-UsedProfiles profiles_among(std::vector<UsedProfiles> compared, const Observation& run,
-                            Notes& notes) {
-  std::erase_if(compared, [&](const UsedProfiles& one) { return one.gpu != run.regime.gpu; });
-  if (compared.empty()) return {.gpu = run.regime.gpu};
-  const auto own = std::ranges::find(compared, run.regime.cluster, &UsedProfiles::cluster);
-  if (own != compared.end()) return *own;
+/// Returns the profiles of the compared clusters, or else of the cluster of `source`. A comparison
+/// ends with an entry without a GPU, which stands for the shipped profiles of all other GPUs.
+std::vector<UsedProfiles> asked_profiles(const ScenarioSource& source, const Question& question,
+                                         const Library& library) {
+  if (!question.has_several_clusters && question.compared_topologies.empty())
+    return {used_profiles(source, library)};
+  std::vector<UsedProfiles> compared;
+  for (const std::string& topology : question.compared_topologies) {
+    ScenarioSource moved = source;
+    moved.changes.push_back("topology=" + topology);
+    compared.push_back(used_profiles(moved, library));
+  }
+  compared.emplace_back();
+  return compared;
+}
+
+/// Returns the profiles of the `cluster` on which the run `name` was measured, or else of the first
+/// one with its `gpu`. The result has no GPU if the run keeps its profiles.
+UsedProfiles profiles_among(std::vector<UsedProfiles> compared, const std::string& name,
+                            const std::string& gpu, const std::string& cluster, Notes& notes) {
+  const bool covers_all_gpus = compared.back().gpu.empty();
+  std::erase_if(compared, [&](const UsedProfiles& one) { return one.gpu != gpu; });
+  if (compared.empty()) return {.gpu = covers_all_gpus ? gpu : ""};
+  // Several topologies can have the name of the run's cluster.
+  if (std::ranges::count(compared, cluster, &UsedProfiles::cluster) > 0)
+    std::erase_if(compared, [&](const UsedProfiles& one) { return one.cluster != cluster; });
   const UsedProfiles& first = compared.front();
   if (std::ranges::any_of(
           compared, [&](const UsedProfiles& one) { return one.device.hash != first.device.hash; }))
-    warn_of_other_profile("the run " + run.name + " is taken to have the device profile of " +
+    warn_of_other_profile("the run " + name + " is taken to have the device profile of " +
                               first.cluster + "; list first the topology on which it ran",
                           notes);
   return first;
+}
+
+void update_rl_runs(ScenarioSource& source, const Question& question, const Library& library,
+                    Notes& notes) {
+  // The runs of --measured will replace those of the scenario.
+  if (!question.measured.empty() && !value_set(source.changes, "rl.observations")) return;
+  const std::string text = changed_scenario_text(source.scenario, library, source.changes);
+  const auto stored = member_at(parse_json(text, "scenario").root(), "rl.observations");
+  if (!stored) return;
+  const std::vector<UsedProfiles> profiles = asked_profiles(source, question, library);
+  std::vector<std::string> runs;
+  bool has_changed = false;
+  for (const JsonValue& run : stored->elements()) {
+    const std::string name = "rl.observations[" + std::to_string(runs.size()) + "]";
+    const std::string gpu = text_at_path(run, "gpu"), cluster = text_at_path(run, "cluster");
+    runs.push_back(json_or_text(run));
+    const UsedProfiles asked = profiles_among(profiles, name, gpu, cluster, notes);
+    if (asked.gpu != gpu) continue;
+    try {
+      const auto again = source_with_profiles(
+          text_at_path(run, "inputs"), cluster.empty() || cluster == asked.cluster, asked, library);
+      if (!again) continue;
+      const RlScenario job = again->load_rl(library);
+      if (job.rl.measured.step_time == Seconds(0))
+        throw Error(ErrorKind::kInput, "its step time is not stored");
+      runs.back() = stored_rl_run(
+          observation_of(job, finish_prediction(job, rl_work(job)).simulated), *again, library);
+      has_changed = true;
+    } catch (const Error& error) {
+      warn_of_kept_run(name, error, notes);
+    }
+  }
+  if (has_changed) store_rl_runs(runs, source);
 }
 
 }  // namespace
@@ -123,8 +198,13 @@ UsedProfiles used_profiles(const ScenarioSource& source, const Library& library)
   const JsonValue root =
       parse_json(write_out(source.scenario, library, source.changes).text, "scenario").root();
   const Topology topology = load_topology(topology_argument(source, library), library);
+  const std::string optional = text_at_path(root, "optional_device_profile");
+  const bool uses_optional =
+      !optional.empty() && !root.member("device_profile") &&
+      is_timed_on(load_device_profile(optional, library), topology.device.name);
   return {topology.device.name, topology.name,
-          used_profile(root, "device_profile", &Library::device_profile_file, library),
+          used_profile(root, uses_optional ? "optional_device_profile" : "device_profile",
+                       &Library::device_profile_file, library),
           used_profile(root, "network_profile", &Library::network_profile_file, library)};
 }
 
@@ -141,6 +221,35 @@ std::string stored_inputs(const ScenarioSource& source, const Library& library) 
   return json.text();
 }
 
+UsedProfiles used_device_profile(const std::string& gpu, const std::string& file,
+                                 const Library& library) {
+  const JsonValue root =
+      parse_json(write_out("{}", library, Changes{"device_profile=" + file}).text, file).root();
+  return {gpu, "", used_profile(root, "device_profile", &Library::device_profile_file, library)};
+}
+
+std::string stored_rl_run(const RlObservation& run, const ScenarioSource& source,
+                          const Library& library) {
+  const JsonValue ratios = parse_json(observations_json({run}), "run").root().elements().front();
+  JsonWriter json(JsonWriter::Layout::kOneLine);
+  json.begin_object();
+  for (const std::string& key : ratios.keys()) {
+    json.key(key);
+    copy_json(json, *ratios.member(key));
+  }
+  json.member("cluster", used_profiles(source, library).cluster);
+  json.key("inputs");
+  copy_json(json, parse_json(stored_inputs(source, library), "inputs").root());
+  json.end_object();
+  return json.text();
+}
+
+void store_rl_runs(const std::vector<std::string>& runs, ScenarioSource& source) {
+  std::string list;
+  for (const std::string& run : runs) list += (list.empty() ? "" : ",") + run;
+  source.changes.push_back("rl.observations=[" + list + "]");
+}
+
 void store_runs(std::vector<Observation> runs, ScenarioSource& source) {
   if (runs.empty()) return;
   const std::string path = "stack.measured_runs";
@@ -152,54 +261,39 @@ void store_runs(std::vector<Observation> runs, ScenarioSource& source) {
 void update_stored_runs(ScenarioSource& source, const Question& question, const Library& library,
                         Notes& notes) {
   Stack stack;
-  UsedProfiles asked;
-  std::vector<UsedProfiles> compared;
+  std::vector<UsedProfiles> asked;
   try {
+    if (source.is_rl(library)) update_rl_runs(source, question, library, notes);
     const std::string argument = part_argument(source, library, "stack");
     stack = load_stack(argument, library);
     if (stack.software.measured_runs.empty() && !stack.software.is_calibrated) return;
-    asked = used_profiles(source, library);
-    for (const std::string& topology : question.compared_topologies) {
-      ScenarioSource moved = source;
-      moved.changes.push_back("topology=" + topology);
-      compared.push_back(used_profiles(moved, library));
-    }
+    asked = asked_profiles(source, question, library);
     // A fit to a table stores no runs, and has seen only the profiles that topologies name.
     if (stack.software.is_calibrated && argument.find(kFittedCostsMark) != std::string::npos &&
-        !asked.device.hash.empty() && !part_argument(source, library, "device_profile").empty())
+        std::ranges::any_of(asked, [](const auto& one) { return !one.device.hash.empty(); }) &&
+        !(part_argument(source, library, "device_profile") +
+          part_argument(source, library, "optional_device_profile"))
+             .empty())
       warn_of_fitted_costs(stack.profile.name, notes);
   } catch (const Error&) {
     return;  // Loading the scenario reports the error.
   }
-  std::vector<Observation> updated;
-  for (Observation& run : stack.software.measured_runs) try {
-      if (question.has_several_clusters || !question.compared_topologies.empty())
-        asked = profiles_among(compared, run, notes);
-      if (follow_profiles(run, asked, library, notes)) updated.push_back(run);
-    } catch (const Error& error) {
-      warn_of_other_profile("the stored run " + run.name +
-                                " cannot be simulated with the profiles of this job (" +
-                                error.problems().front().text() +
-                                "), so a slow GPU or network can count twice; give the run to "
-                                "--measured or `stepcast fit` with the original stack",
-                            notes);
-    }
-  store_runs(std::move(updated), source);
+  store_runs(update_runs(stack.software.measured_runs, asked, library, notes), source);
 }
 
-void warn_of_stored_ratios(const ScenarioSource& source, const Changes& overrides,
-                           const std::string& path, const Library& library, Notes& notes) {
-  if (!value_set(overrides, "device_profile") && !value_set(overrides, "network_profile")) return;
-  try {
-    const std::string text = changed_scenario_text(source.scenario, library, source.changes);
-    if (!member_at(parse_json(text, "scenario").root(), path)) return;
-  } catch (const Error&) {
-    return;  // Loading the scenario reports the error.
-  }
-  warn_of_other_profile("the runs in " + path +
-                            " are not simulated again with the given profile, so a slow GPU or "
-                            "network can count twice; save them with that profile, or remove them",
-                        notes);
+std::vector<Observation> update_runs(std::vector<Observation>& runs,
+                                     const std::vector<UsedProfiles>& profiles,
+                                     const Library& library, Notes& notes) {
+  std::vector<Observation> updated;
+  for (Observation& run : runs) try {
+      if (run.time_ratio == 0) continue;
+      const UsedProfiles asked =
+          profiles_among(profiles, run.name, run.regime.gpu, run.regime.cluster, notes);
+      if (follow_profiles(run, asked, library, notes)) updated.push_back(run);
+    } catch (const Error& error) {
+      warn_of_kept_run(run.name, error, notes);
+    }
+  return updated;
 }
 
 }  // namespace stepcast

@@ -6,6 +6,8 @@
 
 namespace stepcast {
 
+struct RlObservation;
+
 /// The profiles that a scenario uses, and the hardware that they describe.
 struct UsedProfiles {
   struct Profile {
@@ -22,20 +24,32 @@ struct UsedProfiles {
 
 UsedProfiles used_profiles(const ScenarioSource& source, const Library& library);
 
+UsedProfiles used_device_profile(const std::string& gpu, const std::string& file,
+                                 const Library& library);
+
+/// Returns an element of `rl.observations` for `run`, which was simulated as `source`.
+std::string stored_rl_run(const RlObservation& run, const ScenarioSource& source,
+                          const Library& library);
+
 /// Returns Observation::inputs for a run that was simulated as `source`.
 std::string stored_inputs(const ScenarioSource& source, const Library& library);
+
+/// Replaces `rl.observations` by `runs`, each from stored_rl_run().
+void store_rl_runs(const std::vector<std::string>& runs, ScenarioSource& source);
 
 /// Adds `runs` to the stack of `source`.
 void store_runs(std::vector<Observation> runs, ScenarioSource& source);
 
-/// Simulates those runs in the stack of `source` again that were simulated with other profiles than
+/// Simulates those stored runs of `source` again that were simulated with other profiles than
 /// `source` has. Warns of runs and fitted costs that cannot follow the profiles.
 /// In a comparison of clusters, a run gets the profiles of the topology that is most like its own.
 void update_stored_runs(ScenarioSource& source, const Question& question, const Library& library,
                         Notes& notes);
 
-/// Warns if `overrides` give a profile to `source`, which has runs at `path` that cannot follow it.
-void warn_of_stored_ratios(const ScenarioSource& source, const Changes& overrides,
-                           const std::string& path, const Library& library, Notes& notes);
+/// Simulates `runs` again with those of `profiles` that describe their hardware. Returns the runs
+/// that have changed.
+std::vector<Observation> update_runs(std::vector<Observation>& runs,
+                                     const std::vector<UsedProfiles>& profiles,
+                                     const Library& library, Notes& notes);
 
 }  // namespace stepcast

@@ -61,6 +61,9 @@ constexpr FieldRow<Scenario> kScenarioFields[] = {
         .by_default("unlimited"),
     section("device_profile", "[Kernel times](device-profiles.md)", kOfOwnCluster | kBesideTheRun)
         .by_default("the topology's"),
+    section("optional_device_profile",
+            "A `device_profile` that applies only on a cluster with its GPU", kBesideTheRun)
+        .by_default("none"),
     section("network_profile", "[Collective times](network-profiles.md)",
             kOfOwnCluster | kBesideTheRun)
         .by_default("the topology's"),

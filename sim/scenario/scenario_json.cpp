@@ -131,11 +131,22 @@ class ScenarioReader {
     return placement_->topology;
   }
 
+  std::optional<JsonValue> device_profile_on(const std::optional<JsonValue>& topology) {
+    const auto own = fields_.child("device_profile");
+    const auto optional = fields_.child("optional_device_profile");
+    const auto root =
+        optional ? references_.follow(*optional, &Library::device_profile_file) : std::nullopt;
+    const bool applies = root && topology &&
+                         is_timed_on(read_device_profile(*root, problems_),
+                                     references_.topology(*topology).device.name);
+    return applies && !own ? optional : own;
+  }
+
   void read_cluster() {
     const std::size_t mistakes = problems_.all().size();
     const auto topology = this->topology();
     cluster_.emplace(topology,
-                     OwnProfiles{.device = fields_.child("device_profile"),
+                     OwnProfiles{.device = device_profile_on(topology),
                                  .network = fields_.child("network_profile")},
                      references_, problems_);
     if (const auto prices = fields_.child("prices")) {

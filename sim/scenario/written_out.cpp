@@ -49,6 +49,7 @@ constexpr Reference kReferences[] = {
     {Part::kScenario, "topology", &Library::topology_file, Part::kTopology},
     {Part::kScenario, "stack", &Library::stack_file, Part::kStack},
     {Part::kScenario, "device_profile", &Library::device_profile_file, Part::kPlain},
+    {Part::kScenario, "optional_device_profile", &Library::device_profile_file, Part::kPlain},
     {Part::kScenario, "network_profile", &Library::network_profile_file, Part::kPlain},
     {Part::kTopology, "device", &Library::device_file, Part::kPlain},
     {Part::kTopology, "device_profile", &Library::device_profile_file, Part::kPlain},

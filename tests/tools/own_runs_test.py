@@ -86,6 +86,60 @@ class OwnTimes(Case):
         self.assertEqual(*(json.loads((self.folder / name).read_text())["stack"]["measured_runs"]
                            for name in ("saved.json", "row.json")))
 
+    def days(self, question: str) -> dict[str, float]:
+        return {row["topology"]: row["days"]
+                for row in self.answer(f"search {question} --tokens 1B --effort 0.02")["plans"]}
+
+    def test_a_compared_profile_applies_to_its_gpu(self) -> None:
+        self.write_gpu(0.5)
+        both = " --topologies dgx-h200,dgx-h100"
+        shipped, slow = self.days("job.json" + both), self.days("job.json --profile gpu.json" + both)
+        self.assertEqual(slow["dgx-h200"], shipped["dgx-h200"])
+        self.assertGreater(slow["dgx-h100"], 1.1 * shipped["dgx-h100"])
+        self.write_run("run.json", self.time("job.json " + DEVICE))
+        measured = self.days("job.json --profile gpu.json --measured run.json" + both)
+        self.assertAlmostEqual(measured["dgx-h100"] / slow["dgx-h100"], 1, delta=0.03)
+        self.stepcast("search job.json --profile gpu.json --effort 0.02" + both)
+        self.stepcast("search job.json --profile gpu.json --tokens 1B --topologies dgx-h200,b200", 3)
+
+    def test_compared_topologies_of_one_name_warn(self) -> None:
+        self.write_gpu(0.5)
+        self.write_run("run.json", self.time("job.json"))
+        self.write("twin.json", {"like": "dgx-h100", "name": "dgx-h100", "device_profile": "./gpu.json"})
+        question = "search job.json --measured run.json --tokens 1B --effort 0.02 --topologies twin.json,dgx-h100"
+        self.assertIn("list first", self.stepcast(question).stderr)
+
+    def test_jobs_take_a_profile(self) -> None:
+        self.write_gpu(0.5)
+        seconds = self.time("job.json " + DEVICE)
+        self.stepcast(f"predict job.json --measured {seconds}s -o saved.json")
+        for job in "./job.json", "./saved.json":
+            self.write("all.json", {"topology": "dgx-h100", "jobs": [{"name": "a", "scenario": job, "first_gpu": 0}]})
+            row, = self.answer("jobs all.json --profile gpu.json")["jobs"]
+            self.assertAlmostEqual(row["expected_step_time_s"] / seconds, 1, delta=0.02)
+        self.stepcast("jobs all.json --profile l4", 3)
+
+    def test_capture_checks_the_profile_first(self) -> None:
+        self.assertIn("is a profile of", self.stepcast("capture a.py --topology h100 --profile l4 -o a.json", 3).stderr)
+
+    def test_a_stored_rl_run_counts_once(self) -> None:
+        self.write_gpu(0.2)
+        self.stepcast("predict --rl --model llama3-8b --topology h100 --prompts 16 --response-length 100 -o rl.json")
+        seconds = self.time("rl.json " + DEVICE)
+        self.assertGreater(seconds, 1.1 * self.time("rl.json"))
+        self.stepcast(f"predict rl.json --measured {seconds}s -o saved.json")
+        self.assertAlmostEqual(self.time("saved.json " + DEVICE) / seconds, 1, delta=0.01)
+        self.assertNotIn("other_profile", self.codes("saved.json " + DEVICE))
+        self.assertIn("other_profile", self.codes("saved.json --set rl.observations.0.inputs=null " + DEVICE))
+
+    def test_profile_replaces_only_its_own_output(self) -> None:
+        self.write_gpu(1)
+        self.write("gemm.csv", "dtype,m,n,k,time_us\nbf16,8192,8192,8192,4000\n")
+        for command in "profile --anchors gemm.csv --to h100 -o ", "profile --transfer-from h200 --to h100 -o ":
+            for file, code in ("job.json", 2), ("gpu.json", 2), ("new.json", 0), ("new.json", 0):
+                self.stepcast(command + file, code)
+        self.assertEqual(json.loads((self.folder / "job.json").read_text()), JOB)
+
     def test_a_table_of_tiny_gemms_or_of_nanoseconds_is_rejected(self) -> None:
         for row in "256,256,256,20", "4096,4096,4096,206000":
             self.write("gemm.csv", f"dtype,m,n,k,time_us\nbf16,{row}\n")

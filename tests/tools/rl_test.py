@@ -364,8 +364,6 @@ class Rl(unittest.TestCase):
             answer = json.loads(self.stepcast("predict run.json --measured run.json --json").stdout)
             times.append(answer["expected_step_time_s"])
         self.assertEqual(*times)
-        self.stepcast("predict run.json --measured run.json -o saved.json")
-        self.assertIn("other_profile", self.stepcast("predict saved.json --profile h100 --json").stdout)
 
     def test_other_commands_refuse_rl(self) -> None:
         self.imported(SCRIPT)

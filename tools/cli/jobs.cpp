@@ -27,7 +27,7 @@ namespace {
 struct JobsArguments {
   std::string file;
   std::string trace;
-  std::vector<std::string> measured, measured_as;
+  std::vector<std::string> measured, measured_as, changes;
   bool fold = true;
   bool json = false;
   bool ignore_memory = false;
@@ -103,16 +103,37 @@ SharedPrediction predict_aloud(const SharedCluster& cluster, bool ignore_memory,
   return predict(cluster, options);
 }
 
+/// Gives the device profile `file` to every job.
+UsedProfiles give_profile(const std::string& file, SharedCluster& cluster, const Library& library) {
+  const DeviceProfile profile = load_profile_for(file, cluster.topology.device, library);
+  for (ClusterJob& job : cluster.jobs) {
+    if (job.scenario.recorded || !job.scenario.further_devices.empty())
+      throw Error(ErrorKind::kUnsupported, "--profile is not supported for the job " + job.name +
+                                               ", which is a capture or runs on other node groups; "
+                                               "set device_profile in the topology");
+    job.scenario.device_profile = profile;
+  }
+  return used_device_profile(cluster.topology.device.name, file, library);
+}
+
 int jobs_command(const JobsArguments& arguments) {
   const Library library = find_library();
   SharedCluster cluster = load_shared_cluster(arguments.file, library);
   Notes notes([](const Note& note) { print_note(note); });
-  const UserMeasurements measured = read_user_measurements(
-      arguments.measured,
-      {.topology = "", .library = library, .notes = notes, .readings = arguments.measured_as});
+  const auto file = value_set(arguments.changes, "device_profile");
+  const UsedProfiles profiles = file ? give_profile(*file, cluster, library) : UsedProfiles();
+  const UserMeasurements measured =
+      read_user_measurements(arguments.measured, {.topology = "",
+                                                  .library = library,
+                                                  .notes = notes,
+                                                  .profiles = profiles,
+                                                  .readings = arguments.measured_as});
   note_verdicts(measured.judged, notes);
   if (!measured.runs.empty())
     for (ClusterJob& job : cluster.jobs) job.scenario.software.measured_runs = measured.runs;
+  if (file)
+    for (ClusterJob& job : cluster.jobs)
+      update_runs(job.scenario.software.measured_runs, {profiles}, library, notes);
   SimulateOptions options;
   options.folding = arguments.fold ? Folding::kFull : Folding::kOff;
   options.spans = !arguments.trace.empty();
@@ -132,6 +153,7 @@ void add_jobs(Options& options, std::function<int()>& run) {
            "jobs and their placement: a shipped name (scenarios/shared) or a file")
       .named_in("shared_clusters")
       .required();
+  declare_profile(options, arguments->changes);
   declare_measured(options, arguments->measured, arguments->measured_as);
   options.add("--json", arguments->json, "print JSON instead of the table");
   options

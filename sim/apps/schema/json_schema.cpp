@@ -225,6 +225,7 @@ const Members kProfiles = {{"device_profile", "device-profile"},
 
 std::string scenario_schema(const Library& library) {
   Members named = kProfiles;
+  named.emplace_back("optional_device_profile", "device-profile");
   named.insert(named.end(), {{"model", "model"}, {"topology", "topology"}, {"stack", "stack"}});
   return observer_of<load_scenario>(library)
       .read(R"({"prices": {}, "run": {}, "published": {}, "data_loader": {}, "teacher": {},

@@ -23,13 +23,14 @@
 #include "tools/cli/common/memory_fit.h"
 #include "tools/cli/common/output_arguments.h"
 #include "tools/cli/common/progress.h"
+#include "tools/cli/common/scenario_arguments.h"
 
 namespace stepcast::cli {
 namespace {
 
 struct CaptureArguments : FormatArguments {
   std::string script, topology, output;
-  std::vector<std::string> command;
+  std::vector<std::string> command, changes;
   CaptureRecipe recipe;
   std::int64_t gpus = 0, gpus_per_node = 0, tokens_per_step = 0, samples_per_step = 0,
                measured_steps = 0;
@@ -51,16 +52,20 @@ std::string captured_scenario(const CaptureArguments& arguments,
                                    {"samples_per_step", arguments.samples_per_step}})
     if (count > 0) json.member(key, count);
   json.end_object();
-  const std::string& topology = arguments.topology;
   const std::filesystem::path folder = std::filesystem::absolute(record).parent_path();
-  json.key("topology");
-  if (topology.starts_with('{'))
-    copy_json(json, parse_json(topology, "--topology").root());
-  else if (is_linked && is_path(topology))
-    json.value(std::filesystem::absolute(topology).string());
-  else
-    json.value(is_path(topology) ? ("." / std::filesystem::relative(topology, folder)).string()
-                                 : topology);
+  const auto write_reference = [&](const char* key, const std::string& value) {
+    json.key(key);
+    if (value.starts_with('{'))
+      copy_json(json, parse_json(value, key).root());
+    else if (is_linked && is_path(value))
+      json.value(std::filesystem::absolute(value).string());
+    else
+      json.value(is_path(value) ? ("." / std::filesystem::relative(value, folder)).string()
+                                : value);
+  };
+  write_reference("topology", arguments.topology);
+  if (const auto profile = value_set(arguments.changes, "device_profile"))
+    write_reference("device_profile", *profile);
   json.member("num_gpus", arguments.gpus);
   json.member("stack", "capture");
   if (!measured.empty()) {
@@ -137,6 +142,8 @@ int capture_command(CaptureArguments arguments) {
   arguments.topology = with_gpus_per_node(arguments.topology, arguments.gpus_per_node, library);
   const Topology topology =
       named_by("--topology", [&] { return load_topology(arguments.topology, library); });
+  if (const auto profile = value_set(arguments.changes, "device_profile"))
+    load_profile_for(*profile, topology.device, library);
   const std::filesystem::path record = derived_name(arguments.output, ".capture.gz");
   check_derived_output(record, "stepcast-capture ");
   CaptureRecipe recipe = recipe_of(arguments, library);
@@ -198,6 +205,7 @@ void add_capture(Options& options, std::function<int()>& run) {
            "number of GPUs, each with one rank (default: what the command starts, or 1)")
       .between(1, 1'000'000);
   declare_gpus_per_node(options, arguments->gpus_per_node);
+  declare_profile(options, arguments->changes);
   options
       .add("-o,--output", arguments->output,
            "the scenario to write; NAME.json gets the record NAME.capture.gz beside it")

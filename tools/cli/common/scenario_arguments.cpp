@@ -10,6 +10,7 @@
 #include "sim/apps/choose/search/training_changes.h"
 #include "sim/apps/choose/study/resizing/resizing.h"
 #include "sim/base/json_writer.h"
+#include "sim/base/named_by.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
 #include "sim/base/text/number_suffix.h"
@@ -19,6 +20,7 @@
 #include "sim/question/measurements.h"
 #include "sim/scenario/references.h"
 #include "sim/scenario/spellings.h"
+#include "sim/stepcast.h"
 #include "sim/topology/network_kinds.h"
 #include "tools/cli/common/cluster_names.h"
 #include "tools/cli/common/output.h"
@@ -271,6 +273,16 @@ Option& declare_profile(Options& options, std::vector<std::string>& changes) {
   return option.named_in("device_profiles").changes_scenario();
 }
 
+DeviceProfile load_profile_for(const std::string& file, const Device& device,
+                               const Library& library) {
+  DeviceProfile profile = named_by("--profile", [&] { return load_device_profile(file, library); });
+  if (serves(profile, device.name)) return profile;
+  throw Error(ErrorKind::kInput,
+              "--profile " + file + ": is a profile of " + profile.device + ", not of " +
+                  device.name + "; profile that GPU, or remove the flag",
+              {"--profile"});
+}
+
 void declare_set(Options& options, std::vector<std::string>& changes, bool is_job) {
   if (is_job) declare_profile(options, changes);
   options
@@ -400,6 +412,26 @@ ScenarioArguments ScenarioArguments::with_default_topology(const std::string& na
   if (question_.scenario.empty() && !value_set(changes_of_flags(), "topology"))
     changed.question_.sets.insert(changed.question_.sets.begin(), "topology=" + name);
   return changed;
+}
+
+void ScenarioArguments::compare_topologies(const std::vector<std::string>& names,
+                                           const Library& library) {
+  question_.compared_topologies = names;
+  const std::string file = value_set(question_.sets, "device_profile").value_or("null");
+  if (file == "null") return;
+  const DeviceProfile profile =
+      named_by("--profile", [&] { return load_device_profile(file, library); });
+  if (std::ranges::none_of(names, [&](const std::string& name) {
+        return is_timed_on(profile, load_topology(name, library).device.name);
+      }))
+    throw Error(
+        ErrorKind::kInput,
+        "--profile " + file + ": is a profile of " + profile.device +
+            ", which none of the compared clusters has; add such a cluster, or remove the flag",
+        {"--profile"});
+  for (std::string& change : question_.sets)
+    if (overrides_within("device_profile")(change)) change.insert(0, "optional_");
+  question_.sets.emplace_back("device_profile=null");
 }
 
 Changes ScenarioArguments::settings_for(const Scenario& wanted, Changes settings) const {

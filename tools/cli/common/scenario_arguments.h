@@ -30,6 +30,10 @@ void declare_set(Options& options, std::vector<std::string>& changes, bool is_jo
 /// Declares --profile, which puts an override of device_profile at the front of `changes`.
 Option& declare_profile(Options& options, std::vector<std::string>& changes);
 
+/// Loads the value of --profile. Throws Error(kInput) if it does not describe `device`.
+DeviceProfile load_profile_for(const std::string& file, const Device& device,
+                               const Library& library);
+
 /// Declares --measured and --measured-as, and returns the first.
 const Option& declare_measured(Options& options, std::vector<std::string>& paths,
                                std::vector<std::string>& readings);
@@ -133,9 +137,9 @@ class ScenarioArguments {
   /// Declares that several clusters are compared, so that --measured does not assume that a run
   /// used the first of them.
   void compare_several_clusters() { question_.has_several_clusters = true; }
-  void add_compared_topology(const std::string& name) {
-    question_.compared_topologies.push_back(name);
-  }
+  /// Declares the topologies that are compared, and limits --profile to those with its GPU. Throws
+  /// Error(kInput) if none has it.
+  void compare_topologies(const std::vector<std::string>& names, const Library& library);
   /// Declares that a search will choose the GPU count, so that the default batch size does not
   /// depend on that count.
   void leave_size_open(OpenSize size) { question_.open_size = size; }

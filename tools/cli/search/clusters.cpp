@@ -271,7 +271,11 @@ Workloads complete_question(OfferQuestion& question, const SearchArguments& argu
     question.offers = named_offers(arguments, scenario.take_flag("--price"), library, warnings);
     if (question.offers.empty()) require_run_length(question, scenario);
     topologies = choose_offers(question, arguments, listings, warnings, library);
-    for (const Offer& offer : question.offers) scenario.add_compared_topology(offer.topology);
+    std::vector<std::string> names;
+    for (const Offer& offer : question.offers) names.push_back(offer.topology);
+    if (names.empty())
+      for (const Listing& listing : listings) names.push_back(listing.offer.topology);
+    scenario.compare_topologies(names, library);
     if (question.offers.empty() ||
         std::ranges::adjacent_find(question.offers, std::not_equal_to(), &Offer::topology) !=
             question.offers.end())
@@ -293,9 +297,9 @@ Workloads complete_question(OfferQuestion& question, const SearchArguments& argu
   if (!question.keeps_topology &&
       value_set(source.changes, "device_profile").value_or("null") != "null")
     throw Error(ErrorKind::kInput,
-                "--profile describes one GPU, so it cannot apply to a comparison of clusters; use "
-                "--topology, or compare topology files that each name their device_profile",
-                {"--profile"});
+                "the device profile in a folder of --measured cannot apply to a comparison of "
+                "clusters; use --topology, or give that file to --profile instead",
+                {"--measured"});
   if (question.limits.is_assumed)
     assume_and_print(source, "default_deadline",
                      std::string("assuming --deadline ") + kAssumedDeadline,

@@ -62,8 +62,8 @@ Workload compared_workload(const SearchArguments& arguments, const Library& libr
   const std::vector<std::string>& names = arguments.topologies;
   if (names.empty()) return arguments.scenario.workload(library, arguments.max_gpus());
   ScenarioArguments scenario = arguments.scenario.with_default_topology(names.front());
-  for (const std::string& name : names) scenario.add_compared_topology(name);
   const bool has_one_gpu = have_one_gpu(named_topologies(arguments, library));
+  scenario.compare_topologies(names, library);
   if (!has_one_gpu) scenario.compare_several_clusters();
   Workload workload = scenario.workload(library, arguments.max_gpus());
   // If the topologies have different GPUs, load the scenario just to validate it. This throws if

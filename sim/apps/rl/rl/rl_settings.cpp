@@ -85,6 +85,9 @@ void read_observations(const JsonValue& list, Problems& problems, Rl& rl) {
                       fields.text("trainer")};
     for (const RlPhase phase : kRlPhases)
       run.ratios[phase] = fields.number(kPhaseKeys[phase], {.min = 1e-3, .max = 1e3}, 0);
+    // Only resolve() needs these fields, to simulate the run with other profiles.
+    fields.text("cluster", "");
+    fields.child("inputs");
     fields.finish();
     rl.observations.push_back(std::move(run));
   }
