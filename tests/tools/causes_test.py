@@ -87,6 +87,13 @@ class Causes(unittest.TestCase):
             self.assertGreater(cause["chance"], 0.4)
         self.assertAlmostEqual(cause["severity"], 200 / 20, delta=1)
 
+    def test_the_host_limits_sockets_on_all_nics(self) -> None:
+        job = {**JOB, "topology": "dgx-h100"}
+        causes = verdict(self.folder, job, step(job, times=1.3), "nccl-network=Socket")["causes"]
+        # A node sends at most sqrt(8 x 400 x 12.5) Gb/s = 25 GB/s, and a tree on two nodes doubles the busbw.
+        tcp = json.dumps(next(cause for cause in causes if cause["code"] == "tcp"))
+        self.assertLess(float(tcp.split("a busbw of ")[1].split(" GB/s")[0]), 50)
+
     def test_a_healthy_node_blames_the_network_and_a_slow_one_clears_it(self) -> None:
         for times in 1, 4:
             node = step(gpt2(8), times=times)

@@ -53,7 +53,9 @@ def planted(cause: str, scenario: Json, draws: random.Random) -> Fault | None:
         slower = settings(f"topology.node.nic_bandwidth={gigabits / draws.choice([2, 2, 4, 8])} Gb/s")
         return Fault(cause, slower, slower)
     if cause == "tcp" and gpus > 8:
-        nics = draws.choice([settings(), settings("topology.node.nics=1")])
+        # Sockets deliver the square root of the line rate, and all NICs of a node share one host.
+        shared = gigabits / (4 if "-4x" in scenario["topology"] else 8)
+        nics = settings(draws.choice([f"topology.node.nic_bandwidth={shared} Gb/s", "topology.node.nics=1"]))
         return Fault(cause, settings("network_profile=nccl-tcp") + nics, ["--network-profile", "nccl-tcp", *nics])
     if cause == "slow_rank" and gpus > 1:
         factor = round(draws.uniform(1.2, 2.5), 1)

@@ -83,7 +83,10 @@ bool use_sockets(SlowCluster& job, double factor, const NetworkProfile& tcp) {
     scenario.network_profile = for_generation(tcp, generation);
   scenario.network_profile.name = tcp.name;
   scenario.topology = with_host_software(std::move(scenario.topology), tcp);
-  return slow_network(job, factor);
+  // The host limits sockets to the square root of the line rate (see the sources of the profile).
+  // All NICs share that host, so n of them deliver only sqrt(n) times as much as one.
+  const auto nics = static_cast<double>(std::max<std::int64_t>(scenario.topology.node.nics, 1));
+  return slow_network(job, factor * std::sqrt(nics));
 }
 
 bool slow_node_links(SlowCluster& job, double factor) {

@@ -9,7 +9,7 @@ namespace stepcast::faults {
 // how many times as long something takes. They return false if the job cannot have the fault.
 
 bool slow_network(SlowCluster& job, double factor);
-/// Replaces the network profile with `tcp`, and slows the NICs by a further `factor`.
+/// Replaces the network profile with `tcp`, and slows the NICs to the host's limit over `factor`.
 bool use_sockets(SlowCluster& job, double factor, const NetworkProfile& tcp);
 bool slow_node_links(SlowCluster& job, double factor);
 bool lose_overlap(SlowCluster& job, double factor);

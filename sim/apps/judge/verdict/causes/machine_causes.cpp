@@ -1,5 +1,6 @@
 // The causes in a job's links, devices and hosts.
 #include <algorithm>
+#include <cmath>
 
 #include "sim/apps/judge/verdict/causes/cause_groups.h"
 #include "sim/apps/judge/verdict/causes/fault_changes.h"
@@ -33,7 +34,7 @@ std::vector<CauseKind> link_causes(const Scenario& scenario, const Library& libr
     return use_sockets(job, factor, tcp);
   };
   const std::string on_sockets = "NCCL on TCP sockets, with a busbw of {}";
-  // Sockets use either all NICs, or fewer and slower ones, at worst that of a management network.
+  // Sockets use all NICs, or typically one, at worst that of a management network.
   const auto nics = static_cast<double>(std::max<std::int64_t>(scenario.topology.node.nics, 1));
   return {
       {.code = "slow_nics",
@@ -53,7 +54,7 @@ std::vector<CauseKind> link_causes(const Scenario& scenario, const Library& libr
               "the network's NCCL plugin, and unset NCCL_IB_DISABLE.",
        .forms = {{only_if(!on_cpus, 1), on_sockets, sockets, {}, kBusbw},
                  {only_if(!on_cpus, 2), on_sockets, sockets,
-                  factors_between(1, nics / 2, 60 * nics), kBusbw}}},
+                  factors_between(1, std::sqrt(nics), 60 * std::sqrt(nics)), kBusbw}}},
       on_cpus ? CauseKind{.code = "slow_node_links",
                           .name = "a slow link",
                           .scope = kEnvironment,
