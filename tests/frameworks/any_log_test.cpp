@@ -161,16 +161,16 @@ TEST(AnyLog, ASecondLevelOrADistantMeanIsReported) {
     EXPECT_EQ(warning_codes(measured_text(start + end)), "uneven_pace");
 }
 
-TEST(AnyLog, OnlyAnErrorAfterTheLastStepIsReported) {
+TEST(AnyLog, OnlyAnErrorWithoutARecoveryIsReported) {
   const std::string line = "step $n(1) loss 3 step_time 2.00s\n", steps = expanded_reports(line),
                     trace = "Traceback (most recent call last):\n",
                     oom = trace + "CUDA out of memory.\n";
   EXPECT_EQ(warning_codes(measured_text(steps + trace)), "log_ends_in_error");
-  for (const std::string& text : {oom, steps + oom + trace})
+  for (const std::string& text :
+       {oom, steps + oom + trace, steps + oom + expanded_reports(line, 31, 32)})
     EXPECT_EQ(warning_codes(measured_text(text)), "log_ends_out_of_memory");
   for (const std::string& end :
-       {trace + "KeyboardInterrupt\n" + trace, "Exception ignored in: f\n" + trace,
-        oom + expanded_reports(line, 31, 32)})
+       {trace + "KeyboardInterrupt\n" + trace, "Exception ignored in: f\n" + trace})
     EXPECT_EQ(warning_codes(measured_text(steps + end)), "") << end;
 }
 

@@ -184,15 +184,15 @@ LogEnding::Sign LogEnding::sign_in(std::string_view text, bool has_metrics) cons
              : kExit;
 }
 
-void LogEnding::add(std::string_view text, std::int64_t line, bool has_metrics) {
+void LogEnding::add(std::string_view text, std::int64_t line, bool has_metrics, double clock) {
   constexpr std::size_t kMaxPendingLines = 256, kMaxPendingLineBytes = 4096;
-  pending_.push_back({std::string(text), line, has_metrics});
+  pending_.push_back({std::string(text), line, has_metrics, clock});
   while (pending_.size() > (text.size() > kMaxPendingLineBytes ? 0 : kMaxPendingLines))
     examine_oldest_line();
 }
 
 void LogEnding::examine_oldest_line() {
-  const auto [text, line, has_metrics] = std::move(pending_.front());
+  const auto [text, line, has_metrics, clock] = std::move(pending_.front());
   pending_.pop_front();
   // Python continues after the traceback and the exception that follow one of these lines.
   const bool is_ignored = std::exchange(
@@ -204,11 +204,55 @@ void LogEnding::examine_oldest_line() {
     return;
   Lines& lines = lines_[sign];
   lines = {.first = lines.first > 0 ? lines.first : line, .last = line};
+  if (progress_.bytes > 0) progress_ = {};
+  // A time before that of the previous step is from another clock.
+  if (!(clock < clock_of_step_ - 1))
+    progress_.clock_of_sign = std::fmax(progress_.clock_of_sign, clock);
+}
+
+void LogEnding::add_step(std::string_view text, std::int64_t line, bool is_bar, double clock) {
+  // These margins are assumptions. They exceed the usual output buffers, the steps that a rank
+  // takes without its peers, and the delay of a collector that adds the time stamps.
+  constexpr std::size_t kMaxBufferedBytes = 256 << 10;
+  constexpr int kReportsOfRecovery = 10;
+  constexpr double kMaxDelaySeconds = 10, kSecondsOfOtherClock = 86400;
+  while (!pending_.empty() && pending_.front().number < line) {
+    const PendingLine& oldest = pending_.front();
+    if (oldest.has_metrics && !has_any_phrase(oldest.text, {kTracebackHeading}))
+      pending_.pop_front();
+    else
+      examine_oldest_line();
+  }
+  ignores_traceback_ = ignores_exception_ = false;
+  clock_of_step_ = clock;
+  progress_.bytes += text.size();
+  // A progress bar flushes each update.
+  const double delay = clock - progress_.clock_of_sign;
+  if (is_bar || (delay > kMaxDelaySeconds && delay < kSecondsOfOtherClock))
+    ++progress_.later_reports;
+  // At start-up, programs print errors that they have handled, such as those of optional imports.
+  const bool is_handled = !std::exchange(has_trained_, true) && lines_[kTraceback].first == 0;
+  if (is_handled || error_line() == 0 || progress_.later_reports >= kReportsOfRecovery ||
+      progress_.bytes > kMaxBufferedBytes)
+    return recover(line);
+  // A later interrupt does not explain this error.
+  if (lines_[kFault].first == 0) lines_[kFault] = {error_line(), error_line()};
+}
+
+std::int64_t LogEnding::error_line() const {
+  const std::int64_t interrupt = lines_[kInterrupt].first;
+  for (const Sign sign : {kOutOfMemory, kFault, kExit, kTraceback})
+    if (const std::int64_t line = lines_[sign].first;
+        line > 0 && (interrupt == 0 || sign == kOutOfMemory || sign == kFault ||
+                     (sign == kExit && line < interrupt)))
+      return line;
+  return 0;
 }
 
 // A step is reported only after the next line has been added, which may have a sign.
 void LogEnding::recover(std::int64_t line) {
   has_trained_ = true;
+  progress_ = {};
   for (; !pending_.empty() && pending_.front().number < line; pending_.pop_front())
     ignores_traceback_ = ignores_exception_ = false;
   for (Lines& lines : lines_)
@@ -223,13 +267,13 @@ std::optional<Note> LogEnding::warning() const {
     return warning_note(code, line > 0 ? text + " (line " + number + ")" : text,
                         {{"line", number}});
   };
-  if (const std::int64_t line = whole.lines_[kOutOfMemory].first; line > 0)
-    return note(kLogEndsOutOfMemory, "the run ends out of GPU memory", line);
-  const std::int64_t interrupt = whole.lines_[kInterrupt].first;
-  for (const Sign sign : {kFault, kExit, kTraceback})
-    if (const std::int64_t line = whole.lines_[sign].first;
-        line > 0 && (interrupt == 0 || sign == kFault || (sign == kExit && line < interrupt)))
-      return note(kLogEndsInError, "the run ends in an error", line);
+  if (const std::int64_t line = whole.error_line(); line > 0) {
+    const std::string doubt =
+        whole.progress_.bytes > 0 ? ", since later steps may be delayed output" : "";
+    return whole.lines_[kOutOfMemory].first > 0
+               ? note(kLogEndsOutOfMemory, "the run ends out of GPU memory" + doubt, line)
+               : note(kLogEndsInError, "the run ends in an error" + doubt, line);
+  }
   if (nonfinite_line_) return note(kLossNotFinite, "the loss is not finite", *nonfinite_line_);
   return std::nullopt;
 }

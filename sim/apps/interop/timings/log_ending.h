@@ -1,8 +1,9 @@
-// Detects that a log shows a failed run: an error after its last step, or a loss that is not
+// Detects that a log shows a failed run: an error without a recovery, or a loss that is not
 // finite.
 #pragma once
 
 #include <array>
+#include <cmath>
 #include <cstdint>
 #include <deque>
 #include <optional>
@@ -24,13 +25,16 @@ bool is_nonfinite_loss(std::string_view name, std::string_view value);
 class LogEnding {
  public:
   /// Adds a line that may show an error or an interrupt. If it `has_metrics`, words that may name a
-  /// metric or a logging level show nothing.
-  void add(std::string_view text, std::int64_t line, bool has_metrics);
+  /// metric or a logging level show nothing. `clock` is its time stamp in seconds, or NaN.
+  void add(std::string_view text, std::int64_t line, bool has_metrics, double clock = NAN);
   /// Looks for a loss that is not finite in any line.
   void check_losses(std::string_view text, std::int64_t line);
   /// `line` is 0 in a binary file.
   void note_nonfinite_loss(std::int64_t line) { nonfinite_line_ = nonfinite_line_.value_or(line); }
-  /// Forgets the errors and interrupts before `line`, at which training advances or starts again.
+  /// Notes that `text` reports a new step. That alone is no recovery from an earlier error, since
+  /// standard output may be flushed late, and other ranks may continue for a few steps.
+  void add_step(std::string_view text, std::int64_t line, bool is_bar, double clock);
+  /// Forgets the errors and interrupts before `line`, at which training finishes or starts again.
   void recover(std::int64_t line);
   /// Returns a warning if the run has failed.
   std::optional<Note> warning() const;
@@ -44,7 +48,7 @@ class LogEnding {
     kOutOfMemory,
     kNoSign
   };
-  /// The first and the last line with a sign since the latest step; 0: none.
+  /// The first and the last line with a sign since the latest recovery; 0: none.
   struct Lines {
     std::int64_t first = 0, last = 0;
   };
@@ -52,14 +56,25 @@ class LogEnding {
     std::string text;
     std::int64_t number = 0;
     bool has_metrics = false;
+    double clock = NAN;
+  };
+  /// The reports of steps since the latest sign.
+  struct Progress {
+    double clock_of_sign = NAN;
+    std::size_t bytes = 0;
+    int later_reports = 0;  ///< the number of reports that were certainly written after the sign
   };
 
   Sign sign_in(std::string_view text, bool has_metrics) const;
   void examine_oldest_line();
+  /// Returns the line of an error that no interrupt excuses, or 0.
+  std::int64_t error_line() const;
 
   /// The latest lines. They are examined late, since the next step usually makes that unnecessary.
   std::deque<PendingLine> pending_;
   std::array<Lines, kNoSign> lines_ = {};
+  Progress progress_;
+  double clock_of_step_ = NAN;
   std::optional<std::int64_t> nonfinite_line_;
   bool has_trained_ = false, ignores_traceback_ = false, ignores_exception_ = false;
 };

@@ -89,6 +89,11 @@ void discard_if_minimum(FieldMeaning& meaning, const LoggedTimes& log) {
     }
 }
 
+double time_stamp_in(const LogRecord& record) {
+  const LogField* const stamp = record.find(FieldRole::kTimeStamp);
+  return stamp != nullptr ? stamp->value : NAN;
+}
+
 }  // namespace
 
 bool LoggedTimes::has_steps() const {
@@ -175,7 +180,7 @@ void TimesRecorder::add_text(std::string_view text, bool is_nested_bar) {
   if (!is_row && add_bare_scalars(text)) return;
   if (!is_row) scanner_.scan(text, scanned_);
   if (text.starts_with("{'train_runtime': ")) times_.ending.recover(line_);
-  times_.ending.add(text, line_, scanned_.has_loss);
+  times_.ending.add(text, line_, scanned_.has_loss, time_stamp_in(scanned_));
   if (is_row && table_.has_nonfinite_loss()) note_nonfinite_loss();
   note_peaks();
   if (const LogField* steps = scanned_.find(FieldRole::kStepsPerEpoch))
@@ -386,14 +391,23 @@ void TimesRecorder::close_record() {
   open_.has_loss |= open_.mentions == Kind::kTraining && open_.find(FieldRole::kLoss) != nullptr;
   const RecordSeries& series = builder->series();
   const std::size_t rows = series.rows.size();
+  const double position = rows > 0 ? series.rows.back().position : 0;
   builder->add(open_, open_place_);
   // The lines of a traceback may mention a loss, but have no counter.
   const bool has_speed =
       !series.is_bar && !series.is_evaluation && series.column_of(FieldRole::kSpeed);
   if (rows > 0 && series.rows.size() != rows &&
       ((series.counter && (series.shows_training || has_speed)) || series.has_step_timer() ||
-       series.column_of(FieldRole::kEpoch)))
-    times_.ending.recover(open_.line);
+       series.column_of(FieldRole::kEpoch))) {
+    const SeriesRow& last = series.rows.back();
+    // The total of a counter within an epoch is not the end of the run.
+    const bool is_finished = series.total > 0 && last.count >= series.total && last.epoch == 0 &&
+                             !series.column_of(FieldRole::kEpoch);
+    if (is_finished || last.position < position)
+      times_.ending.recover(open_.line);
+    else
+      times_.ending.add_step(open_.text, open_.line, series.is_bar, time_stamp_in(open_));
+  }
   if (open_.mentions != Kind::kTraining)
     for (auto& [key, other] : builders_)
       if (key != open_key_) other.note_pause(open_.mentions);
