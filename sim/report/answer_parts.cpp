@@ -22,8 +22,8 @@ namespace stepcast {
 
 std::string expected_step_text(const Report& report) {
   const ShownUnit unit = unit_of_step(report.expected_step_time);
-  return unit.text(report.expected_step_time.value()) + " per step (likely " +
-         unit.range(report.step_time_p10.value(), report.step_time_p90.value()) + ")";
+  return unit.text(report.expected_step_time.value()) + " per step " +
+         unit.likely(report.step_time_p10.value(), report.step_time_p90.value());
 }
 
 std::string fit_clause(Fit fit) {

@@ -37,13 +37,13 @@ JudgedValue judged_memory(Bytes measured, MemoryKind kind, const Report& report,
           .high = std::round(predicted * (stage.reserved_high / stage.reserved))};
 }
 
-/// Returns "12 % less than" or "2.18 times", to be followed by the predicted value.
+/// Returns "12 % below" or "2.18 times", to be followed by the predicted value.
 std::string relation_text(double ratio) {
   if (ratio >= kLargeRatio) return printed(ratio < 10 ? "%.2f times" : "%.0f times", ratio);
   if (ratio < 0.1) return printed("1/%.0f of", 1 / ratio);
   const double percent = std::round(100 * std::abs(ratio - 1));
   if (percent == 0) return "within 1 % of";
-  return printed("%.0f %% %s than", percent, ratio > 1 ? "more" : "less");
+  return printed("%.0f %% %s", percent, ratio > 1 ? "above" : "below");
 }
 
 std::string against_prediction(const JudgedValue& value, const ShownUnit& unit) {
@@ -103,7 +103,9 @@ Verdict verdict_of(const Published& measured, const Report& report,
     verdict.time = {.measured = measured.step_time.value(),
                     .predicted = report.expected_step_time.value(),
                     .low = report.step_time_low.value(),
-                    .high = report.step_time_high.value()};
+                    .high = report.step_time_high.value(),
+                    .p10 = report.step_time_p10.value(),
+                    .p90 = report.step_time_p90.value()};
   if (!report.facts->has_memory) return verdict;
   verdict.out_of_memory = measured.out_of_memory;
   const auto [size, kind] = measured.out_of_memory
@@ -129,11 +131,13 @@ std::string verdict_headline(const Verdict& verdict) {
   const Outcome time = verdict.time_outcome(), memory = verdict.memory_outcome();
   if (verdict.time && !verdict.out_of_memory &&
       (time != Outcome::kInside || memory == Outcome::kInside)) {
+    const ShownUnit unit = judged_time_unit(*verdict.time);
     const std::string figures = measured_time_text(*verdict.time) + " per step" +
-                                against_prediction(*verdict.time, judged_time_unit(*verdict.time));
+                                against_prediction(*verdict.time, unit) + " " +
+                                unit.likely(verdict.time->p10, verdict.time->p90);
     const Outcome stated = verdict.stated_time_outcome();
     return stated == Outcome::kInside && is_inconclusive(verdict)
-               ? "Inconclusive: " + figures + ", but inside its wide interval."
+               ? "Inconclusive: " + figures + ", but inside its wide 90 % interval."
                : kTimes[static_cast<std::size_t>(stated)] + (": " + figures) + ".";
   }
   if (!verdict.memory || verdict.partial_memory != PartialMemory::kNo)

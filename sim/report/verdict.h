@@ -21,6 +21,7 @@ inline constexpr double kSlowRatio = 1.15;
 /// A measured value with its prediction and the 90 % interval, in seconds or in bytes.
 struct JudgedValue {
   double measured = 0, predicted = 0, low = 0, high = 0;
+  double p10 = 0, p90 = 0;  ///< the 80 % range of a step time, which decides nothing
 
   double ratio() const { return measured / predicted; }
   Outcome outcome() const {
@@ -60,7 +61,7 @@ bool is_inconclusive(const Verdict& verdict);
 
 /// Returns the verdict as one sentence that can head an answer.
 std::string verdict_headline(const Verdict& verdict);
-/// Formats a step time: "6.42 s, 12 % less than the predicted 7.30 s; inside the 90 % interval of
+/// Formats a step time: "6.42 s, 12 % below the predicted 7.30 s; inside the 90 % interval of
 /// 6.10 to 9.20 s".
 std::string time_verdict_text(const JudgedValue& time);
 /// Formats the memory likewise. `verdict.memory` must be set.

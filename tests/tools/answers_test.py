@@ -242,6 +242,7 @@ class Recommendations(Answers):
                 costs = [amount(row["USD/1 T tokens"]) for row in rows]
                 allowed = [cost for cost, row in zip(costs, rows) if row.get("remarks") != "too slow"]
                 self.assertTrue(text.startswith(f"Choose {rows[0]['network']}, for {rows[0]['price']}"), text)
+                self.assertIn("per step (likely ", " ".join(text.splitlines()[:2]))
                 self.assertEqual(allowed, sorted(allowed))
                 self.assertEqual([row["vs row 1"] for row in rows],
                                  [f"{100 * (cost / costs[0] - 1):+.1f} %" for cost in costs])

@@ -224,7 +224,7 @@ class Choice(Commands):
     def test_says_why_the_cost_per_token_is_unknown_and_its_fix_works(self) -> None:
         scenario, flags = job("h100", 64), "--set topology.node.nics=4"
         fix = re.findall(r"node or device is overridden.*?(--set [^,]*)", self.text(scenario, flags))[0]
-        self.assertIn("lowest owned cost per token", self.text(scenario, f"{flags} {fix}"))
+        self.assertIn("lowest owned cost per token", " ".join(self.text(scenario, f"{flags} {fix}").split()))
 
     def test_jobs_share_the_time(self) -> None:
         topology = cluster(switches_on_offer=["qm9700"])

@@ -79,7 +79,7 @@ class OneFigure(Case):
         self.assertEqual(self.answer("validate stored.json")["results"][0]["verdict"]["time"]["predicted_s"], self.time)
         for command in ("predict", "validate", "explain", "memory", "search --effort 0.02"):
             run = self.stepcast(f"{command} job.json --measured loop.log")
-            self.assertEqual(set(re.findall(r"(\d+) % more than the predicted", run.stderr + run.stdout)), {"10"})
+            self.assertEqual(set(re.findall(r"(\d+) % above the predicted", run.stderr + run.stdout)), {"10"})
 
     def test_flags_without_a_plan_keep_the_plan_that_they_have_without_the_run(self) -> None:
         flags = "predict --model gpt2-small --topology h100 --gpus 2 --seq-len 1k"
@@ -106,6 +106,32 @@ class OneFigure(Case):
                          b"8 failed\n")
 
 
+class Recoveries(Case):
+    def test_steps_after_an_error_need_evidence_of_a_recovery(self) -> None:
+        def steps(first: int, last: int, form: str = "step {0}") -> str:
+            return "".join(form.format(step, *divmod(step, 60)) + f" | loss 3.1 | {1000 * self.time:.3f} ms/step\n"
+                           for step in range(first, last + 1))
+
+        error = "Traceback (most recent call last):\nValueError: no data\n"
+        total, epoch, clock = "step {0}/60", "epoch 1 step {0}/60", "2026-03-01 12:{1:02}:{2:02} step {0}"
+        for case, (code, log) in enumerate((
+                (8, steps(1, 30) + error + steps(31, 32)),
+                (8, steps(1, 30) + "Killed\n" + steps(31, 200) + "KeyboardInterrupt\n"),
+                (8, error + steps(1, 60)),
+                (8, steps(1, 30, total) + error + steps(31, 58, total)),
+                (8, steps(1, 30, epoch) + error + steps(31, 60, epoch)),
+                (8, steps(1, 30, clock) + error + steps(31, 60, clock)),
+                (8, steps(1, 30, clock) + "2026-03-01 12:01:00 ERROR failed\n" + error + steps(31, 62, clock)),
+                (0, steps(1, 30, clock) + "2026-03-01 12:00:30 ERROR failed\n" + error + steps(31, 62, clock)),
+                (0, steps(1, 30, total) + error + steps(31, 60, total)),
+                (0, steps(11, 30) + error + steps(1, 60)),
+                (0, steps(1, 30) + error + steps(31, 8000)),
+                (0, steps(1, 30) + "KeyboardInterrupt\n" + steps(31, 32)))):
+            with self.subTest(case):
+                self.write("run.log", log)
+                self.stepcast("validate job.json --measured run.log --fail-if faster", code)
+
+
 class Answers(Case):
     def test_the_verdict_heads_the_text_and_the_page(self) -> None:
         for factor, headline in ((1.14, "As predicted"), (1.16, "Slower than predicted"),
@@ -113,11 +139,16 @@ class Answers(Case):
             self.write("<b>.log", loop_log(30 * [factor * self.time]))
             for command in ("predict", "validate"):
                 run = self.stepcast(f"{command} job.json --measured '<b>.log' --report page.html")
-                self.assertRegex(run.stdout, f"^{headline}: ")
+                self.assertRegex(run.stdout, rf"^{headline}: .* \(likely [\d.,]+ to [\d.,]+ m?s\)")
                 self.assertLessEqual(len((run.stderr + run.stdout).splitlines()), 24)
                 page = (self.folder / "page.html").read_text()
                 self.assertRegex(page, f"<h1[^>]*>{headline}: ")
                 self.assertNotIn("<b>.log", page)
+
+    def test_first_lines_state_the_same_likely_range(self) -> None:
+        likely = re.findall(r"\(likely .*?\)", self.stepcast("predict job.json").stdout)[0]
+        for command in f"validate job.json --measured {self.time}s", "probe job.json --gpus 8 -o probes":
+            self.assertIn(likely, self.stepcast(command).stdout.splitlines()[0])
 
     def test_a_slow_run_inside_the_interval_states_its_loss_and_causes_but_passes(self) -> None:
         line = f"predict job.json --measured {1.25 * self.time}s --fail-if slower"
@@ -134,7 +165,7 @@ class Answers(Case):
         self.assertRegex(self.stepcast("validate job.json --measured stalls.log --fail-if slower").stdout, "^Slower")
         runs = " ".join(f"--measured {factor * self.time}s" for factor in (1.1, 1.2, 1.22, 1.24))
         self.assertIn("2 more runs, of which 1 slow", self.stepcast(f"validate job.json {runs}").stdout)
-        self.assertIn("24 % more than", self.stepcast(f"memory job.json {runs}").stderr)
+        self.assertIn("24 % above", self.stepcast(f"memory job.json {runs}").stderr)
 
     def test_a_slow_rl_step_states_its_loss(self) -> None:
         job = "predict --rl --model qwen2.5-0.5b --topology h100 --gpus 8 --generation-gpus 4 --response-length 100"

@@ -24,6 +24,10 @@ std::string ShownUnit::range(double low, double high) const {
   return number(low) + " to " + text(high);
 }
 
+std::string ShownUnit::likely(double p10, double p90) const {
+  return "(likely " + range(p10, p90) + ")";
+}
+
 ShownUnit unit_of_step(Seconds time) {
   const double seconds = as_shown(time.value());
   if (seconds >= 7200) return {3600, "h"};

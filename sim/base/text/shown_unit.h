@@ -19,6 +19,8 @@ struct ShownUnit {
   std::string text(double value, int digits = 3) const;
   /// Formats a range, with the unit's name once: "32.1 to 48.1 s".
   std::string range(double low, double high) const;
+  /// Formats the 80 % range of a prediction: "(likely 32.1 to 48.1 s)".
+  std::string likely(double p10, double p90) const;
 };
 
 /// Returns a suitable display unit for a step time, from microseconds to hours.

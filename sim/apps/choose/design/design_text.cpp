@@ -15,6 +15,7 @@
 #include "sim/base/text/human_text.h"
 #include "sim/base/text/shown_unit.h"
 #include "sim/predict/result/network_notes.h"
+#include "sim/report/answer_parts.h"
 #include "sim/report/facts_report.h"
 #include "sim/report/owned_cost.h"
 #include "sim/topology/device_labels.h"
@@ -137,7 +138,9 @@ std::string design_verdict(const DesignResult& result) {
   const PricedFabric& chosen = chosen_of(shown);
   return (result.designs[shown.chosen].design ? "Choose " : "Keep the fabric ") +
          chosen.candidate.label + ", for " + money_text(chosen.network_price) + ": " +
-         (shown.cheapest_tokens ? "it has the lowest owned cost per token" : "it is the cheapest") +
+         expected_step_text(*chosen.candidate.report) +
+         (shown.cheapest_tokens ? ". It has the lowest owned cost per token"
+                                : ". It is the cheapest") +
          (shown.limits_time ? printed(" within %.3g %% of the fastest.", 100 * shown.within) : ".");
 }
 

@@ -16,6 +16,7 @@
 #include "sim/base/text/english_list.h"
 #include "sim/base/text/shown_unit.h"
 #include "sim/predict/result/network_notes.h"
+#include "sim/report/answer_parts.h"
 #include "sim/report/facts_report.h"
 #include "sim/topology/device_labels.h"
 #include "sim/topology/faults.h"
@@ -233,8 +234,9 @@ std::string fabric_verdict(const FabricComparison& comparison) {
       std::ranges::any_of(comparison.fabrics,
                           [](const PricedFabric& other) { return !other.gear.warnings.empty(); });
   return "Choose " + chosen.candidate.label + ", for " + money_text(price) + ": " +
-         (comparison.cheapest_tokens ? "it has the lowest owned cost per token"
-                                     : "it is the cheapest") +
+         expected_step_text(*chosen.candidate.report) +
+         (comparison.cheapest_tokens ? ". It has the lowest owned cost per token"
+                                     : ". It is the cheapest") +
          within + (skips_unbuildable ? " of the rows that can be built." : ".");
 }
 

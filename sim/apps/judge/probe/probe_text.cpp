@@ -9,14 +9,15 @@
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
 #include "sim/base/text/text_wrap.h"
+#include "sim/report/answer_parts.h"
 
 namespace stepcast {
 namespace {
 
-/// Returns the 90 % interval around the expected value, such as "-9 to +13 %".
+/// Returns the 80 % range around the expected value, such as "-9 to +13 %".
 std::string relative_interval(const Correction& time) {
-  return printed("%+.0f to %+.0f %%", 100 * (time.range.front() / time.factor - 1),
-                 100 * (time.range.back() / time.factor - 1));
+  return printed("%+.0f to %+.0f %%", 100 * (time.at(-kLikelyScore) / time.factor - 1),
+                 100 * (time.at(kLikelyScore) / time.factor - 1));
 }
 
 std::string whole_minutes(Seconds time) {
@@ -64,17 +65,18 @@ void write_reach(JsonWriter& json, const ProbeReach& reach) {
 
 std::string probe_plan_table(const ProbePlan& plan, const std::string& folder) {
   const Scenario& target = plan.target;
-  std::string text = wrap_text(
-      "Probes of " + target.model.name + " on " + std::to_string(target.num_gpus) + " x " +
-          target.topology.device.name + ", using up to " + counted(plan.reach.gpus, "GPU"),
-      0);
+  std::string text =
+      wrap_text(target.model.name + " on " + std::to_string(target.num_gpus) + " x " +
+                    target.topology.device.name + ": " + expected_step_text(plan.before) + ".",
+                0);
+  text += "Probes on up to " + counted(plan.reach.gpus, "GPU") + "\n";
   for (const Probe& probe : plan.probes)
     text += probe_line(probe.name,
                        probe_description(probe.scenario) + "; " + whole_minutes(probe.duration));
   for (const ToolRun& tool : tool_runs(plan))
     text += probe_line(tool.name, tool.description + ", if installed");
   text += probe_line("in all", "about " + whole_minutes(total_duration(plan)));
-  text += "\n90 % interval of the step time\n";
+  text += "\nLikely range of the step time (80 %)\n";
   text += probe_line("now", relative_interval(plan.before.evidence.time) + " around " +
                                 to_text(plan.before.expected_step_time));
   text += probe_line("after the probes", relative_interval(plan.reach.evidence.time));
