@@ -3,6 +3,7 @@
 #pragma once
 
 #include <chrono>
+#include <limits>
 #include <map>
 #include <memory>
 #include <optional>
@@ -72,6 +73,20 @@ class QuestionSearch {
   void verify_programs(const Plan& plan);
 
  private:
+  static constexpr double kInfinity = std::numeric_limits<double>::infinity();
+  /// The work budgets of the simulations, in the units that question_search.cpp explains.
+  static constexpr std::int64_t kThoroughSimulation = 400'000, kMaxSimulationWork = 2'500'000;
+  /// The search has a quick cost estimate for each plan before it simulates the plan. Once the
+  /// kThoroughSimulation budget is spent, it simulates only plans whose estimate is within a margin
+  /// of the best result. The margin is kErrorOfEstimates times the relative difference between the
+  /// best plan's estimate and its simulated cost, but at most kMaxEstimateSlack.
+  static constexpr double kErrorOfEstimates = 0.25, kMaxEstimateSlack = 0.02;
+  /// The gain that a plan must promise over simulated plans of its kind, with SearchAim::kNearBest.
+  static constexpr double kLeastGainNearBest = 0.01;
+  /// The number of additional plans to try if the time limit or work budget runs out before any
+  /// plan has fit in memory.
+  static constexpr int kLastTries = 5;
+
   /// A copy of the scenario that uses a specific number of GPUs on each node, with its own
   /// simulator and lower bounds.
   struct Placed {
@@ -109,6 +124,13 @@ class QuestionSearch {
   bool has_enough(double estimate, std::size_t trials, std::int64_t begin);
   bool sharpen(Candidate& candidate);
   void simulate_candidates();
+  bool exceeds_short_budget(std::int64_t work) const;
+  bool is_unrivaled(std::int64_t work_of_trial) const;
+  Trial run_trial(const Plan& plan, double memory_limit);
+  void simulate(const Candidate& candidate);
+  void retry_with_more_recomputed(const Candidate& candidate);
+
+  // question_refinement.cpp defines these phases.
   void try_variant(const Plan& plan);
   void try_switches();
   bool has_untried_shard_group(const Plan& plan) const;
@@ -117,11 +139,6 @@ class QuestionSearch {
   void try_near_best(bool must_be_safe, const PlanSpace::PlanTest& suits);
   void try_cautious_plans();
   void try_without_headroom();
-  bool exceeds_short_budget(std::int64_t work) const;
-  bool is_unrivaled(std::int64_t work_of_trial) const;
-  Trial run_trial(const Plan& plan, double memory_limit);
-  void simulate(const Candidate& candidate);
-  void retry_with_more_recomputed(const Candidate& candidate);
 
   const Scenario& question_;
   const std::size_t index_;

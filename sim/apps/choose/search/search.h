@@ -144,6 +144,7 @@ struct FoundPlan {
   bool is_riskier_than(const FoundPlan& other) const {
     return !is_safe() && (other.is_safe() || risk > other.risk + kSafeChance / 2);
   }
+  double simulated_figure() const { return figure * (step_time / expected_step_time); }
   double cautious_figure() const { return figure * risk_allowance(risk); }
 };
 
