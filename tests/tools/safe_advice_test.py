@@ -241,6 +241,24 @@ class Verdicts(unittest.TestCase):
         for remedy in remedies:
             self.assertLess(answer(job, *options(remedy))["peak_memory_bytes"], 0.9 * answer(job)["peak_memory_bytes"])
 
+    def test_advice_needs_less_memory_than_a_run_that_ran_out_of_it(self) -> None:
+        job = {"model": "qwen2.5-1.5b", "topology": "h100", "num_gpus": 8, "stack": "transformers",
+               "plan": {"dp": 8, "micro_batch_size": 2, "recompute": "full"},
+               "training": {"global_batch_size": 16, "seq_len": 2048}}
+        failed = {**job, "measured": {"out_of_memory": True}}
+        limit = 0.86 * answer("predict", job)["peak_memory_bytes"]
+        with tempfile.TemporaryDirectory() as folder:
+            def chosen_memory(scenario: Json, flags: str) -> int:
+                self.assertEqual(run("search", scenario, *flags.split(), "-o", f"{folder}/best.json").returncode, 0)
+                return int(answer(f"predict {folder}/best.json")["peak_memory_bytes"])
+
+            for flags in ("", "--gpus 4", "--topologies h100,a100 --gpus 8 --tokens 1B"):
+                self.assertLess(chosen_memory(failed, flags), limit, flags)
+            self.assertLess(chosen_memory(job, "--measured oom"), limit)
+            self.assertGreater(chosen_memory(failed, "--set measured=null"), limit)
+        self.assertIn("faster plan", screen("predict --mbs 1 --measured 0.3s", job))
+        self.assertNotIn("faster plan", screen("predict --mbs 1 --measured 0.3s", failed))
+
 
 if __name__ == "__main__":
     unittest.main()

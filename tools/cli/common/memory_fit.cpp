@@ -1,8 +1,10 @@
 #include "tools/cli/common/memory_fit.h"
 
+#include <algorithm>
 #include <cmath>
 
 #include "sim/apps/choose/advice/advice_report.h"
+#include "sim/apps/choose/search/caution.h"
 #include "sim/apps/choose/search/economies.h"
 #include "sim/apps/choose/search/memory_remedies.h"
 #include "sim/apps/interop/importers/own_keys.h"
@@ -23,8 +25,8 @@ namespace {
 
 MemoryRemedies remedies_with_progress(const Scenario& scenario, Activity* activity,
                                       const ScenarioArguments* arguments,
-                                      Bytes failed_with = Bytes(0)) {
-  RemedyOptions options{.failed_with = failed_with};
+                                      double usable_memory = 1) {
+  RemedyOptions options{.usable_memory = usable_memory};
   if (arguments && !audience.has_form)
     options.is_fixed = [arguments](const std::string& path) { return arguments->sets(path); };
   if (arguments) options.completed = std::bind_front(&ScenarioArguments::settings_for, arguments);
@@ -52,19 +54,17 @@ std::string remedy_details(const Scenario& scenario, const MemoryRemedy& remedy,
 
 std::vector<ProblemRemedy> remedies_of_failed_run(const MeasuredRun& run, Activity& activity,
                                                   const ScenarioArguments* arguments) {
-  const StageMemory& fullest = run.report.memory[run.report.fullest_stage];
-  const Bytes failed_with =
-      run.report.fit == Fit::kDoesNotFit ? Bytes(0) : fullest.reserved - fullest.releasable;
   std::vector<ProblemRemedy> lines;
   for (const MemoryRemedy& remedy :
-       remedies_with_progress(run.scenario, &activity, arguments, failed_with).found)
+       remedies_with_progress(run.scenario, &activity, arguments, usable_memory_after(run.report))
+           .found)
     lines.push_back({to_text(remedy.reserved) + " and " + to_text(remedy.step_time) +
                          " per step with" + set_options(remedy.settings) +
                          remedy_details(run.scenario, remedy, arguments, "; "),
                      remedy.settings});
   if (lines.empty())
     lines.push_back(
-        {"none of the usual savings is enough; `stepcast search --headroom 25` tries other plans",
+        {"none of the usual savings is enough; `stepcast search` with this run tries other plans",
          {}});
   return lines;
 }
@@ -169,7 +169,47 @@ MessageFields memory_fields(Bytes needed, Bytes capacity) {
           {"capacity_bytes", std::to_string(capacity.value())}};
 }
 
+/// Returns usable_memory_after() for the run that the scenario file stores, or 1 if that did not
+/// fail. The file is read without the flags, because another plan or cluster drops its run.
+double usable_memory_of_file(const ScenarioArguments& arguments) {
+  if (arguments.name().empty() || arguments.sets("model") ||
+      overrides_any(arguments.set_values(), "measured measured.*"))
+    return 1;
+  try {
+    const Scenario stored = load_scenario(arguments.name(), find_library());
+    if (!stored.published.is_own || !stored.published.out_of_memory) return 1;
+    return usable_memory_after(predict_memory(stored, build_timed_programs(stored)));
+  } catch (const Error&) {
+    return 1;  // A file without a valid plan describes no run, but can be searched.
+  }
+}
+
+double usable_memory_of(const std::vector<const MeasuredRun*>& runs,
+                        const ScenarioArguments* arguments) {
+  const bool reads_file = arguments && std::ranges::none_of(runs, &MeasuredRun::is_superseded);
+  double usable = reads_file ? usable_memory_of_file(*arguments) : 1;
+  for (const MeasuredRun* const run : runs)
+    if (run->scenario.published.out_of_memory && (run->is_of_job || run->resembles_job) &&
+        !run->is_superseded && run->report.facts->has_memory)
+      usable = std::min(usable, usable_memory_after(run->report));
+  return usable;
+}
+
 }  // namespace
+
+double assume_usable_memory(const ScenarioArguments& arguments, const Workload& workload) {
+  if (workload.kind() != WorkloadKind::kDescribed) return 1;
+  std::vector<const MeasuredRun*> runs;
+  if (const auto& measured = workload.source().measured)
+    for (const MeasuredRun& run : measured->runs) runs.push_back(&run);
+  const double usable = usable_memory_of(runs, &arguments);
+  if (const std::string percent = number_text(100 * usable, 2); usable < 1)
+    print_note(assumption_note("memory_after_failed_run",
+                               "assuming that a plan may use " + percent +
+                                   " % of a GPU's memory, since a run with more ran out of memory",
+                               {{"percent", percent}}, "--measured"));
+  return usable;
+}
 
 std::optional<PlanGap> add_what_is_better(std::span<Assessment> runs,
                                           const ScenarioArguments* arguments) {
@@ -184,6 +224,12 @@ std::optional<PlanGap> add_what_is_better(std::span<Assessment> runs,
   std::optional<PlanGap> gap =
       find_plan_gap(run.scenario, run.report, Seconds(first.verdict.time->measured));
   if (!gap) return gap;
+  std::vector<const MeasuredRun*> all;
+  for (const Assessment& one : runs) all.push_back(one.run);
+  if (const double usable = usable_memory_of(all, arguments);
+      usable < 1 &&
+      !fits_in_memory(run.scenario, gap->faster.plan, memory_budget(run.scenario, usable)))
+    return std::nullopt;
   if (arguments && !run.is_imported)
     gap->changes =
         arguments->settings_for(with_found_plan(run.scenario, gap->faster.plan), gap->changes);

@@ -20,6 +20,10 @@ namespace stepcast::cli {
 void require_fit(const Scenario& scenario, const Report& report, Activity* activity = nullptr,
                  const ScenarioArguments* arguments = nullptr);
 
+/// Returns the fraction of GPU memory that a search may use, given the user's runs of the job that
+/// ran out of memory. Prints a note if it is less than 1.
+double assume_usable_memory(const ScenarioArguments& arguments, const Workload& workload);
+
 /// Sets Assessment::better of the first of `runs`, and returns the faster plan that it names.
 std::optional<PlanGap> add_what_is_better(std::span<Assessment> runs,
                                           const ScenarioArguments* arguments = nullptr);

@@ -402,6 +402,7 @@ int choose_cluster(const SearchArguments& arguments, bool names_cluster,
   const Workloads workloads =
       complete_question(question, arguments, names_cluster, listings, library);
   const Workload& workload = workloads.usual;
+  arguments.limit_memory(question, workload);
   const LaunchOptions launch = arguments.launch_options(workload, 1);
   OfferComparison comparison = compare_with_progress(workload, question, options);
   // The user's budget matters more than an assumed deadline.

@@ -106,6 +106,7 @@ int search_networks(const SearchArguments& arguments, const Library& library) {
                   "--set " + change +
                       ": the compared topologies would ignore it; give it to --vary instead");
   OfferQuestion question = arguments.offer_question();
+  arguments.limit_memory(question, workload);
   question.scenario = workload.source().as_argument(library);
   const LaunchOptions launch = arguments.launch_options(workload, 1);
   const NetworkSearch result = search_networks_with_progress(question, arguments, library);

@@ -1,6 +1,7 @@
 #include "sim/apps/choose/search/caution.h"
 
 #include <algorithm>
+#include <cmath>
 #include <string>
 #include <string_view>
 
@@ -32,6 +33,17 @@ std::string_view unmeasured_in(Framework framework) {
 double risk_allowance(double risk) {
   // The slope is a design choice: an even chance counts about twice as much as the smallest risk.
   return risk < kSafeChance ? 1 : 1 + kCautionWithin * (1 + 2 * (risk - kSafeChance));
+}
+
+double usable_memory_after(const Report& failed) {
+  if (failed.fit == Fit::kDoesNotFit) return kDoesNotFitFrom;
+  const StageMemory& fullest = failed.memory[failed.fullest_stage];
+  return std::min(kTightFrom * ((fullest.reserved - fullest.releasable) / fullest.capacity),
+                  kDoesNotFitFrom);
+}
+
+Bytes memory_budget(const Scenario& scenario, double share) {
+  return Bytes(std::llround(static_cast<double>(memory_of_rank(scenario, 0).value()) * share));
 }
 
 int unmeasured_options(Framework framework, const Plan& plan) {

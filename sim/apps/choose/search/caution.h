@@ -1,6 +1,7 @@
 // Says which plans a recommendation avoids if another one is nearly as fast.
 #pragma once
 
+#include "sim/predict/result/step_report.h"
 #include "sim/scenario/scenario.h"
 
 namespace stepcast {
@@ -13,6 +14,13 @@ inline constexpr double kCautionWithin = 0.05;
 /// Returns the factor by which a chance `risk` of running out of memory counts against a time or a
 /// cost. It is 1 for a safe plan, and otherwise at least 1 + kCautionWithin.
 double risk_allowance(double risk);
+
+/// Returns the fraction of GPU memory that advice may use after a run with the prediction `failed`
+/// ran out of memory: clearly less than that run needed. Returns 1 if the failure was predicted.
+double usable_memory_after(const Report& failed);
+
+/// Returns the fraction `share` of a rank's GPU memory.
+Bytes memory_budget(const Scenario& scenario, double share);
 
 /// Returns the number of options of `plan` that are not part of the usual plan of `framework`, and
 /// whose effect on the time no pair of published runs has measured.

@@ -35,9 +35,9 @@ class RemedySearch {
       : original_(scenario), options_(options) {}
 
   MemoryRemedies run() && {
+    const bool has_failed = options_.usable_memory < 1;
     NearbyPlans::Options near{
-        .budget =
-            Bytes(std::llround(kTightFrom * static_cast<double>(options_.failed_with.value()))),
+        .budget = has_failed ? memory_budget(original_, options_.usable_memory) : Bytes(0),
         .progress = options_.progress};
     for (const Economy& economy : economies()) near.fine_tuning.push_back(economy.apply);
     const Scenario runnable = with_nearest_valid_plan(original_).value_or(original_);
@@ -56,7 +56,7 @@ class RemedySearch {
       return remedy.risk < kSafeChance &&
              remedy.step_time < result_.step_time * (1 + 2 * kCautionWithin);
     });
-    if (!has_cheap_one && !is_covered && options_.failed_with == Bytes(0)) add_searched(runnable);
+    if (!has_cheap_one && !is_covered && !has_failed) add_searched(runnable);
     std::ranges::stable_sort(result_.found, {}, cautious_time);
     if (!result_.found.empty() && result_.step_time == Seconds(0))
       result_.step_time = original_step_time();

@@ -34,9 +34,7 @@ struct RemedyOptions {
   /// differs from the original. A command may need more, because its defaults follow its settings.
   std::function<std::vector<std::string>(const Scenario& changed, std::vector<std::string>)>
       completed = {};
-  /// For a run that ran out of memory although it was predicted to fit: the memory that it was
-  /// predicted to need. A remedy must need clearly less.
-  Bytes failed_with{0};
+  double usable_memory = 1;  ///< see usable_memory_after()
   std::function<void(const std::string& setting)> progress = {};
 };
 

@@ -63,11 +63,12 @@ class QuestionSearch {
   /// this scenario. It changes no result.
   SearchResult run(KnownMemory known = {});
   const KnownMemory& known_memory() const { return known_memory_; }
+  double memory_limit() const { return memory_limit_; }  ///< as a fraction of GPU memory
   /// Returns the smallest memory requirement of any plan that run() examined, as a fraction of GPU
   /// memory.
   double least_memory_share() const { return least_memory_; }
   /// Evaluates the plan that the scenario itself specifies. Unlike searched plans, it may use all
-  /// GPU memory, without a safety margin.
+  /// usable GPU memory, without a safety margin.
   OwnPlan try_own_plan();
   /// Builds the programs of `plan` with verification, which the search skips for its candidates.
   void verify_programs(const Plan& plan);

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <bit>
-#include <cmath>
 #include <functional>
 #include <iterator>
 #include <memory>
@@ -103,9 +102,8 @@ const FoundPlan& fastest_of(const Answer& answer) {
   return *std::ranges::min_element(answer.result.plans, {}, &FoundPlan::figure);
 }
 
-bool fits_with_headroom(const Scenario& scenario, const Plan& plan, double headroom) {
-  const double budget = static_cast<double>(memory_of_rank(scenario, 0).value()) * (1 - headroom);
-  return fits_in_memory(scenario, plan, Bytes(std::llround(budget)));
+bool fits_like(const Answer& answer, const Scenario& scenario, const Plan& plan) {
+  return fits_in_memory(scenario, plan, memory_budget(scenario, answer.search->memory_limit()));
 }
 
 /// Returns whether the fastest single-GPU plan uses CPU offload although it would fit without it.
@@ -117,8 +115,7 @@ bool offloads_needlessly(const Scenario& question, const Answer& answer) {
   if (std::exchange(plan.replicas.offload, Offload::kNone) == Offload::kNone) return false;
   plan.replicas.offload_activations = false;
   plan = canonical(std::move(plan), question);
-  return plan_problems(question, plan).empty() &&
-         fits_with_headroom(question, plan, answer.result.headroom);
+  return plan_problems(question, plan).empty() && fits_like(answer, question, plan);
 }
 
 /// Returns `last_resort` if it has a plan. Otherwise returns `answer`, which has none either, and
@@ -148,7 +145,8 @@ Answer answer_question(const Scenario& question, std::size_t index, SearchOption
     if (answer.has_plan() || answer.result.counts.plans == 0 || !options.relaxes ||
         deadline.has_passed())
       return answer;
-    if (options.headroom > 0 && answer.search->least_memory_share() <= kDoesNotFitFrom) {
+    if (answer.search->memory_limit() < options.usable_memory &&
+        answer.search->least_memory_share() <= options.usable_memory) {
       options.headroom = 0;
       continue;
     }
@@ -269,7 +267,7 @@ class EconomySearch {
   /// plans.
   bool needs_last(const Answer& answer, const std::vector<const Economy*>& chosen) const {
     const Scenario without = with({chosen.begin(), chosen.end() - 1});
-    return !fits_with_headroom(without, fastest_of(answer).plan, answer.result.headroom);
+    return !fits_like(answer, without, fastest_of(answer).plan);
   }
 
   Answer answer_for(const Scenario& changed, const SearchOptions& options) {
