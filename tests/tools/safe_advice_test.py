@@ -181,6 +181,11 @@ class Recommendations(unittest.TestCase):
         self.assertIn("trainer.train()", run(job, "64k").stdout)
         self.assertIn("cp_size=", run(job, "256k").stdout)
 
+    def test_an_error_says_that_only_exportable_remedies_were_tried(self) -> None:
+        job = "predict --model gemma2-2b --topology h100 --gpus 1 --dpo --qlora --seq-len 32k"
+        self.assertIn("supports and stepcast can export makes it fit", screen(job))
+        self.assertEqual(run(job, "--set", "training.loss=chunked").returncode, 0)
+
     def test_a_job_without_a_script_is_not_offered_one(self) -> None:
         job = "search --model qwen3-0.6b --topology h100 --gpus 1 --stack torchtitan --precision fp8"
         self.assertIn("--launch", screen(job))

@@ -65,7 +65,7 @@ bool NearbyPlans::step(MemorySaving saving, Scenario& scenario, const FixedField
     const PlanEdit& edit = request.edits.emplace_back(as_edit(setting));
     std::erase_if(request.tolerated, [&](const Problem& known) { return known.path == edit.path; });
   }
-  const bool needs_export = valid_.imported_from.empty();
+  const bool needs_export = remedies_must_export(valid_);
   if (!repair_plan(next, request).is_accepted ||
       (needs_export && adds_framework_problem(valid_.software.framework, valid_, next)) ||
       !overridden_fields(settings_between(scenario, next), is_fixed).empty())

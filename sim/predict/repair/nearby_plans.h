@@ -24,6 +24,9 @@ std::vector<std::string> overridden_fields(const std::vector<std::string>& setti
 /// if no repair uses them all. Returns nothing if the error is outside the plan.
 std::optional<Scenario> with_nearest_valid_plan(const Scenario& scenario);
 
+/// Returns whether savings must keep the job exportable. An imported job has its own script.
+inline bool remedies_must_export(const Scenario& job) { return job.imported_from.empty(); }
+
 class NearbyPlans {
  public:
   struct Options {

@@ -104,11 +104,14 @@ std::string remedies_text(const Scenario& scenario, const MemoryRemedies& remedi
   for (std::size_t i = 0; i < lines.size(); ++i)
     text += "\n" + lines[i].text +
             remedy_details(scenario, remedies.found[i], arguments, "\n         ");
+  const std::string exported =
+      remedies_must_export(scenario) && has_exporter(scenario.software.framework)
+          ? " and stepcast can export"
+          : "";
   if (remedies.found.empty())
-    text = remedies.untimed.empty()
-               ? "No change of the plan that this stack supports makes it fit; use more GPUs, or "
-                 "shorter sequences"
-               : "It fits, but cannot be simulated, with" + remedies.untimed;
+    text = remedies.untimed.empty() ? "No change of the plan that this stack supports" + exported +
+                                          " makes it fit; use more GPUs, or shorter sequences"
+                                    : "It fits, but cannot be simulated, with" + remedies.untimed;
   // Suggest LoRA or QLoRA if no change of settings makes the job fit. For a fine-tuning job,
   // suggest them even if such a change exists, because it can be far slower than LoRA.
   const bool is_fine_tuning = scenario.training.adapters || scenario.run.samples > 0;
