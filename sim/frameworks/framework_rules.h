@@ -33,16 +33,6 @@ constexpr bool has_exporter(Framework framework) {
          framework == Framework::kAccelerate;
 }
 
-/// Returns whether the framework's rules let some plan of the scenario be exported.
-inline bool has_launch_script(const Scenario& scenario) {
-  const Framework framework = scenario.software.framework;
-  // An imported job may split its sequences in a way that the Trainer cannot.
-  if (framework == Framework::kAccelerate && scenario.plan.cp > 1 &&
-      !scenario.imported_from.empty())
-    return check_framework(framework, scenario, scenario.plan).empty();
-  return has_exporter(framework) && problems_outside_plan(scenario).empty();
-}
-
 /// The Trainer shards with DeepSpeed unless it uses FSDP.
 inline bool shards_with_deepspeed(const Scenario& scenario) {
   return scenario.traits.deepspeed_engine ||

@@ -190,6 +190,11 @@ class Recommendations(unittest.TestCase):
         job = "search --model qwen3-0.6b --topology h100 --gpus 1 --stack torchtitan --precision fp8"
         self.assertIn("--launch", screen(job))
         self.assertNotIn("--launch", screen(job, "--set", "training.loss=chunked"))
+        for model, exports in (("mpt-125m", False), ("smollm2-135m", True)):
+            job = f"search --model {model} --topology h100 --gpus 1 --stack transformers --verbose"
+            self.assertEqual(run(job, "--launch").returncode == 0, exports)
+            self.assertEqual("--launch" in screen(job), exports)
+            self.assertEqual("--launch" in screen(job, "--tokens", "1B", "--deadline", "9d"), exports)
 
     def test_a_plan_without_headroom_is_a_labelled_row(self) -> None:
         job = "search --model llama3-8b --topology h100 --tp 1 --pp 1 --cp 1 --zero-stage 1 --seq-len 2k"

@@ -70,6 +70,17 @@ class GuardTest(ServerCase):
             eventually(lambda: "exit_code" in self.ask("poll", job=job))
             self.assertRegex(self.ask("poll", job=job)["message"], f'^--{name} "?mine"?: ')
 
+    def test_a_script_is_offered_only_if_the_export_works(self) -> None:
+        def finished(job: int) -> dict[str, object]:
+            eventually(lambda: "exit_code" in self.ask("poll", job=job))
+            return dict(self.ask("poll", job=job))
+
+        for action in ("predict", "search"):
+            for model, exports in (("mpt-125m", False), ("smollm2-135m", True)):
+                job = self.ask(action, fields={**SMALL, "model": model, "stack": "transformers"})["job"]
+                self.assertEqual(finished(job)["has_script"], exports)
+                self.assertEqual(finished(self.ask("launch", after=job)["job"])["exit_code"] == 0, exports)
+
     def test_typed_names_are_resolved_in_the_library_alone(self) -> None:
         for name, model in (("meta-llama/Llama-3.2-1B-Instruct", "Llama 3.2 1B"), ("200m", "dense 200M")):
             # The command line would prefer this folder.

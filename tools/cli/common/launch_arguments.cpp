@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <filesystem>
 
+#include "sim/apps/interop/exporters/launch.h"
 #include "sim/base/copy_json.h"
 #include "sim/base/input_guard.h"
 #include "sim/base/json_writer.h"
@@ -116,6 +117,23 @@ LaunchOptions LaunchArguments::options(const ScenarioSource& source, const Libra
   if (options.dataset.empty() && !options.checkpoint.empty())
     options.dataset = absolute_if_local(source.data_set);
   return options;
+}
+
+bool LaunchArguments::can_export(const Workload& job, const Scenario* trainer) const {
+  try {
+    const std::optional<Scenario> exported = trainer ? *trainer : job.exported_trainer(0);
+    if (!exported) return true;  // RL has a separate exporter.
+    if (exported->recorded) return false;
+    // options() would also protect the script's inputs, although no script is written.
+    LaunchOptions options;
+    if (exported->software.framework == Framework::kAccelerate) {
+      options.checkpoint = given_.checkpoint.empty() ? job.source().checkpoint : given_.checkpoint;
+      if (options.checkpoint.empty()) use_model_file(job.source(), job.library(), options);
+    }
+    return has_launch_script(*exported, options);
+  } catch (const Error&) {
+    return false;
+  }
 }
 
 void LaunchArguments::warn_if_weights_are_not_saved(const Workload& job) const {

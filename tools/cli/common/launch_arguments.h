@@ -25,6 +25,10 @@ class LaunchArguments {
   LaunchOptions options(const ScenarioSource& source, const Library& library,
                         Framework framework) const;
 
+  /// Returns whether an answer may offer a launch script of `job`. `trainer` is the scenario that
+  /// a search has chosen; if it is null, the job's own is loaded.
+  bool can_export(const Workload& job, const Scenario* trainer = nullptr) const;
+
   /// Warns if a launch script of `job` would start from weights, which a saved scenario does not
   /// keep.
   void warn_if_weights_are_not_saved(const Workload& job) const;

@@ -201,7 +201,6 @@ double usable_memory_of(const std::vector<const MeasuredRun*>& runs,
 }  // namespace
 
 double assume_usable_memory(const ScenarioArguments& arguments, const Workload& workload) {
-  if (workload.kind() != WorkloadKind::kDescribed) return 1;
   std::vector<const MeasuredRun*> runs;
   if (const auto& measured = workload.source().measured)
     for (const MeasuredRun& run : measured->runs) runs.push_back(&run);

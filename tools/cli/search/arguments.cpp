@@ -8,7 +8,6 @@
 #include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
 #include "sim/base/text/number_suffix.h"
-#include "sim/frameworks/framework_rules.h"
 #include "tools/cli/commands.h"
 #include "tools/cli/common/answer.h"
 #include "tools/cli/common/memory_fit.h"
@@ -254,6 +253,7 @@ OfferQuestion SearchArguments::offer_question() const {
 }
 
 void SearchArguments::limit_memory(OfferQuestion& question, const Workload& workload) const {
+  if (workload.kind() != WorkloadKind::kDescribed) return;
   const double usable = assume_usable_memory(scenario, workload);
   question.options_for = [this, usable](const Scenario& asked) {
     return search_options(asked, usable);
@@ -272,9 +272,7 @@ void SearchArguments::print_answer(Document document, std::optional<std::size_t>
                                    const Workload& asked, const Scenario* trainer,
                                    bool is_brief) const {
   if (selected) {
-    const bool launches =
-        asked.kind() == WorkloadKind::kRl || (asked.kind() != WorkloadKind::kCaptured &&
-                                              (trainer == nullptr || has_launch_script(*trainer)));
+    const bool launches = asked.kind() == WorkloadKind::kRl || script.can_export(asked, trainer);
     const std::string name = "row " + std::to_string(*selected + 1);
     const bool is_saved = !output.empty() && output != "-";
     std::vector<std::string> words =

@@ -422,12 +422,14 @@ int choose_cluster(const SearchArguments& arguments, bool names_cluster,
       is_estimated(comparison.answers[comparison.plans[row].answer]))
     row = capture_estimated_row(question, options.replicas, library, row, comparison);
   const PricedPlan* const first = comparison.first();
+  const Scenario* const trainer = first ? &*comparison.answers[first->answer].scenario : nullptr;
+  if (trainer && !trainer->recorded && arguments.script.can_export(workload, trainer))
+    comparison.workload.how_to_time = {"; --launch prints its script.", " with its launch script."};
   if (arguments.json)
     print(offers_json(comparison, today));
   else
     arguments.print_answer(answer_document(comparison, today, arguments.detail()),
-                           first ? std::optional(row) : std::nullopt, workload,
-                           first ? &*comparison.answers[first->answer].scenario : nullptr,
+                           first ? std::optional(row) : std::nullopt, workload, trainer,
                            /*is_brief=*/true);
   if (!arguments.page.empty()) write_output(arguments.page, offers_page(comparison, today));
   if (!arguments.csv.empty()) write_output(arguments.csv, offers_csv(comparison));

@@ -15,6 +15,7 @@
 #include "sim/base/printed.h"
 #include "sim/base/words.h"
 #include "sim/scenario/changes/overrides.h"
+#include "tools/cli/common/launch_arguments.h"
 #include "tools/cli/serve/page_arguments.h"
 #include "tools/cli/serve/page_menus.h"
 #include "tools/cli/serve/page_names.h"
@@ -242,7 +243,12 @@ void PageSession::report(bool cancels, Fields& request, JsonWriter& response) {
   };
   add("messages", child.messages().text);
   add("report", child.read("report.html"));
-  if (found.action->saves_to != nullptr) add("scenario", child.read(found.action->saves_to));
+  const char* const file = found.action->saves_to;
+  if (file == nullptr) return;
+  const std::string scenario = child.read(file);
+  add("scenario", scenario);
+  if (!scenario.empty())
+    response.member("has_script", LaunchArguments().can_export({{child.path(file), {}}, library_}));
 }
 
 void PageSession::repair(Fields& request, JsonWriter& response) {

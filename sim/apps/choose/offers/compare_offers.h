@@ -148,7 +148,8 @@ struct WorkloadNotes {
   Phrase trial = {};
   /// The number of nodes that the report suggests renting for a trial with `stepcast probe`.
   std::int64_t trial_nodes = 2;
-  Phrase how_to_time = {"; --launch prints its script.", " with its launch script."};
+  /// The end of the sentence that asks to time the choice. It names the script, if there is one.
+  Phrase how_to_time = {".", "."};
   bool has_fixed_batch = true;  ///< false if the global batch grows with the GPU count
 };
 

@@ -11,7 +11,6 @@
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
 #include "sim/base/text/shown_unit.h"
-#include "sim/frameworks/framework_rules.h"
 #include "sim/report/answer_parts.h"
 #include "sim/report/evidence_report.h"
 #include "sim/report/training_cost.h"
@@ -243,10 +242,7 @@ Lines signing_lines(const OfferComparison& comparison, const PricedPlan& first) 
                                      std::to_string(trial) + " -o probes writes the runs to time.",
                                  ", and time this plan on them."));
   else
-    lines.push_back("Time 20 steps of this choice" +
-                    (answer.scenario->recorded || has_launch_script(*answer.scenario)
-                         ? comparison.workload.how_to_time.text()
-                         : "."));
+    lines.push_back("Time 20 steps of this choice" + comparison.workload.how_to_time.text());
   if (const std::string text = least_certain_text(report); !text.empty())
     lines.push_back("Least certain: " + text + ".");
   const Seconds setup = first.bill.run.setup;

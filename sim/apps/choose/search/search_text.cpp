@@ -309,8 +309,7 @@ Document search_document(const SearchResult& result, Detail detail, const std::s
                        (result.questions.size() > 1
                             ? ", with \"num_gpus\": " + std::to_string(scenario.num_gpus)
                             : "") +
-                       (has_launch_script(scenario) ? " (-o saves it, --launch prints its command):"
-                                                    : " (-o saves it):"));
+                       " (-o saves it):");
     document.paragraph(snippet(best.plan));
   }
   document.gap();

@@ -34,6 +34,19 @@ void require_exportable(const Scenario& scenario, const LaunchOptions& options) 
   if (framework == Framework::kAccelerate) check_trainer_files(scenario, options);
 }
 
+bool has_launch_script(const Scenario& scenario, const LaunchOptions& options) {
+  try {
+    require_exportable(scenario, options);
+  } catch (const Error&) {
+    return false;
+  }
+  // An imported job may split its sequences in a way that the Trainer cannot.
+  const Framework framework = scenario.software.framework;
+  return framework != Framework::kAccelerate || scenario.plan.cp == 1 ||
+         scenario.imported_from.empty() ||
+         check_framework(framework, scenario, scenario.plan).empty();
+}
+
 std::string launch_script(const Scenario& scenario, const LaunchOptions& options) {
   require_launcher(scenario);
   const Framework framework = scenario.software.framework;

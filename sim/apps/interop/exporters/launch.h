@@ -18,6 +18,9 @@ void require_launcher(const Scenario& scenario);
 /// plan is ignored.
 void require_exportable(const Scenario& scenario, const LaunchOptions& options);
 
+/// Returns whether some plan of the scenario can be exported, by the checks of the export itself.
+bool has_launch_script(const Scenario& scenario, const LaunchOptions& options = {});
+
 /// Returns a self-contained bash script that trains the scenario with
 /// `scenario.software.framework`. Throws Error(kUnsupported) if the scenario names no framework or
 /// has settings that the framework cannot run. The error lists all such settings.

@@ -132,7 +132,6 @@ async function resultsFor(state, view, run) {
 function clearAnswer(state, view) {
   byId("welcome").hidden = state.has("ask");
   byId("views").firstElementChild.hidden = state.get("ask") !== "search";
-  byId("views").lastElementChild.hidden = state.get("model") === CAPTURED;
   for (const tab of byId("views").children) tab.ariaCurrent = String(tab.value === view);
   if (view === "search") byId("plans").hidden = byId("opened").hidden = true;
   byId("editor").hidden = view !== "plan";

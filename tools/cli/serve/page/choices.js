@@ -57,7 +57,7 @@ function addChoices(host, result) {
     if (!result.isRepriced) addSavingButton(host, answer);
     addPrices(host, table, result, answer);
   }
-  const { rows } = result, hasScripts = currentState().get("model") !== CAPTURED;
+  const { rows, has_script: hasScripts } = result;
   // The report chose the table's CSS class from an estimate of its width, which does not include the column added
   // below. Remove that class; this page measures the table's actual width instead.
   table.className = "";

@@ -110,6 +110,7 @@ let showsCommands = false;
 // command lines are shown too.
 function showResults(results) {
   const last = results.at(-1), blocks = [];
+  byId("views").lastElementChild.hidden = results.findLast(({ scenario }) => scenario)?.has_script === false;
   const isError = !last.ok && !last.report;
   const warnings = [...new Set(results.flatMap(({ notes }) => notes).filter(({ kind }) => kind === "warning").map(({ text }) => text))];
   if (warnings.length > 0)
