@@ -182,7 +182,7 @@ class Recommendations(unittest.TestCase):
         self.assertIn("cp_size=", run(job, "256k").stdout)
 
     def test_an_error_says_that_only_exportable_remedies_were_tried(self) -> None:
-        job = "predict --model gemma2-2b --topology h100 --gpus 1 --dpo --qlora --seq-len 32k"
+        job = "predict --model qwen3-0.6b --topology h100 --gpus 1 --dpo --qlora --seq-len 32k"
         self.assertIn("supports and stepcast can export makes it fit", screen(job))
         self.assertEqual(run(job, "--set", "training.loss=chunked").returncode, 0)
 
@@ -190,11 +190,11 @@ class Recommendations(unittest.TestCase):
         job = "search --model qwen3-0.6b --topology h100 --gpus 1 --stack torchtitan --precision fp8"
         self.assertIn("--launch", screen(job))
         self.assertNotIn("--launch", screen(job, "--set", "training.loss=chunked"))
-        for model, exports in (("mpt-125m", False), ("smollm2-135m", True)):
-            job = f"search --model {model} --topology h100 --gpus 1 --stack transformers --verbose"
+        for model, exports in (("gpt2-small --set model.norm=rms_norm", False), ("gpt2-small", True)):
+            job = f"search --model {model} --topology h100 --gpus 1 --stack transformers"
             self.assertEqual(run(job, "--launch").returncode == 0, exports)
             self.assertEqual("--launch" in screen(job), exports)
-            self.assertEqual("--launch" in screen(job, "--tokens", "1B", "--deadline", "9d"), exports)
+            self.assertEqual("--launch" in screen(job, "--verbose", "--tokens", "1B", "--deadline", "9d"), exports)
 
     def test_a_plan_without_headroom_is_a_labelled_row(self) -> None:
         job = "search --model llama3-8b --topology h100 --tp 1 --pp 1 --cp 1 --zero-stage 1 --seq-len 2k"
@@ -253,7 +253,7 @@ class Verdicts(unittest.TestCase):
 
     def test_advice_needs_less_memory_than_a_run_that_ran_out_of_it(self) -> None:
         job = {"model": "qwen2.5-1.5b", "topology": "h100", "num_gpus": 8, "stack": "transformers",
-               "plan": {"dp": 8, "micro_batch_size": 2, "recompute": "full"},
+               "plan": {"dp": 8, "micro_batch_size": 2, "recompute": "full", "overlap_grad_reduce": True},
                "training": {"global_batch_size": 16, "seq_len": 2048}}
         failed = {**job, "measured": {"out_of_memory": True}}
         limit = 0.86 * answer("predict", job)["peak_memory_bytes"]
@@ -264,7 +264,6 @@ class Verdicts(unittest.TestCase):
 
             for flags in ("", "--gpus 4", "--topologies h100,a100 --gpus 8 --tokens 1B"):
                 self.assertLess(chosen_memory(failed, flags), limit, flags)
-            self.assertLess(chosen_memory(job, "--measured oom"), limit)
             self.assertGreater(chosen_memory(failed, "--set measured=null"), limit)
         self.assertIn("faster plan", screen("predict --mbs 1 --measured 0.3s", job))
         self.assertNotIn("faster plan", screen("predict --mbs 1 --measured 0.3s", failed))

@@ -76,8 +76,8 @@ class GuardTest(ServerCase):
             return dict(self.ask("poll", job=job))
 
         for action in ("predict", "search"):
-            for model, exports in (("mpt-125m", False), ("smollm2-135m", True)):
-                job = self.ask(action, fields={**SMALL, "model": model, "stack": "transformers"})["job"]
+            for stack, exports in (("torchtitan", False), ("transformers", True)):
+                job = self.ask(action, fields={**SMALL, "stack": stack})["job"]
                 self.assertEqual(finished(job)["has_script"], exports)
                 self.assertEqual(finished(self.ask("launch", after=job)["job"])["exit_code"] == 0, exports)
 

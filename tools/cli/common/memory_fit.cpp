@@ -64,7 +64,7 @@ std::vector<ProblemRemedy> remedies_of_failed_run(const MeasuredRun& run, Activi
                      remedy.settings});
   if (lines.empty())
     lines.push_back(
-        {"none of the usual savings is enough; `stepcast search` with this run tries other plans",
+        {"none of the usual savings is enough; `stepcast search --headroom 25` tries other plans",
          {}});
   return lines;
 }
@@ -201,6 +201,8 @@ double usable_memory_of(const std::vector<const MeasuredRun*>& runs,
 }  // namespace
 
 double assume_usable_memory(const ScenarioArguments& arguments, const Workload& workload) {
+  // A search judges the stored run as it is written, even if --set removes it.
+  if (value_set(arguments.set_values(), "measured") == "null") return 1;
   std::vector<const MeasuredRun*> runs;
   if (const auto& measured = workload.source().measured)
     for (const MeasuredRun& run : measured->runs) runs.push_back(&run);
