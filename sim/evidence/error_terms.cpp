@@ -49,12 +49,11 @@ double not_replaced(const Regime& regime, double replaced) {
   return regime.is_calibrated ? 1 : 1 - replaced;
 }
 
-/// These return the weights of errors that the user's kernel times and collective times replace.
+/// Returns the weight of an error that the user's kernel times replace. Terms that all teams share
+/// keep their weights: they have a mean, so a profile that confirms the simulation would move the
+/// expected time.
 double untimed_step(const Regime& regime) {
   return regime.timed.kernels_narrow ? not_replaced(regime, regime.timed_kernels()) : 1;
-}
-double untimed_network(const Regime& regime) {
-  return network_weight(regime) * not_replaced(regime, regime.timed.network);
 }
 
 /// Returns the `weight` of one part of the step, reduced as far as the part was timed. Half of the
@@ -74,11 +73,11 @@ constexpr bool kFollowsBottleneck = true;
 /// are assumed priors. Predictions use the fitted values in data/scales.json.
 constexpr ErrorTerm kTimeTerms[] = {
     {"all.offset", kAll, kKernels, 0.03, whole_step},
-    {"all.network", kAll, kNetwork, 0.1, untimed_network},
+    {"all.network", kAll, kNetwork, 0.1, network_weight},
     {"all.cpu", kAll, kCpu, 0.1, cpu_weight},
     {"framework.offset", kFramework, kKernels, 0.04, whole_step},
     {"framework.experts", kFramework, kExperts, 0.05, weight_of<&Regime::experts>},
-    {"gpu.offset", kGpu, kKernels, 0.03, untimed_step},
+    {"gpu.offset", kGpu, kKernels, 0.03, whole_step},
     {"team.offset", kTeam, kKernels, 0.08, untimed_step, kFollowsBottleneck},
     {"setup.inputs", kSetup, kKernels, 0.5, weight_of<&Regime::input_sigma>, kFollowsBottleneck},
     {"setup.gemm", kSetup, kKernels, 0.1,

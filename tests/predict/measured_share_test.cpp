@@ -68,6 +68,14 @@ TEST(MeasuredShare, ASweepCoversItsOperationRanksAndSizes) {
   EXPECT_EQ(width_after("reduce_scatter", 16, 2048), before);
 }
 
+TEST(MeasuredShare, ASweepThatConfirmsTheSimulationKeepsTheExpectedTime) {
+  Scenario scenario = job_on_two_nodes("1024");
+  const Seconds before = predict(scenario).report.expected_step_time;
+  for (const char* op : {"all_gather", "reduce_scatter"})
+    scenario.network_profile.corrections.push_back({op, 16, 2, {1024, 8'000'000'000}, {1, 1}});
+  EXPECT_NEAR(predict(scenario).report.expected_step_time / before, 1, 0.01);
+}
+
 TEST(MeasuredShare, ACpuIsUnknownUntilItIsProfiled) {
   Scenario scenario = load_scenario(STEPCAST_SOURCE_DIR "/scenarios/live-tiny-1.json",
                                     Library{STEPCAST_SOURCE_DIR});

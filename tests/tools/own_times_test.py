@@ -63,9 +63,10 @@ class OwnTimes(unittest.TestCase):
         folder = tempfile.TemporaryDirectory()
         self.addCleanup(folder.cleanup)
         self.folder = pathlib.Path(folder.name)
+        self.job = JOB
 
     def answer(self, command: str, **fields: object) -> Any:
-        (self.folder / "job.json").write_text(json.dumps({**JOB, **fields}))
+        (self.folder / "job.json").write_text(json.dumps({**self.job, **fields}))
         run = subprocess.run([STEPCAST, *command.split(), "job.json", "--json"], cwd=self.folder, text=True,
                              capture_output=True, check=False)
         self.assertEqual(run.returncode, 0, run.stderr)
@@ -76,21 +77,31 @@ class OwnTimes(unittest.TestCase):
         events = json.loads((self.folder / "own.json").read_text())["traceEvents"]
         return sorted((event for event in events if event.get("cat") == "kernel"), key=lambda event: event["ts"])
 
+    def gemm_points(self, stack: object) -> list[Event]:
+        gemms = {k["args"]["kernel"]: k for k in self.kernels(stack) if k["name"].startswith("gemm_")}
+        return [{"kernel": k["name"], "dtype": "bf16", "dims": gemm_dims(k), "time": f"{k['dur']} us"}
+                for k in gemms.values()]
+
     def assert_unchanged(self, original: object, **files: object) -> None:
         for length in (4096, 3072):
             job = {"stack": original, "training": {**TRAINING, "seq_len": length}}
-            before, after = (self.answer("predict", **fields)["step_time_s"] for fields in (job, {**job, **files}))
-            with self.subTest(stack=original, files=list(files), length=length):
-                self.assertAlmostEqual(after / before, 1, delta=0.02)
+            before, after = (self.answer("predict", **fields) for fields in (job, {**job, **files}))
+            for key in ("step_time_s", "expected_step_time_s"):
+                with self.subTest(stack=original, files=list(files), length=length, key=key):
+                    self.assertAlmostEqual(after[key] / before[key], 1, delta=0.02)
 
     def test_gemm_times_of_a_benchmark_and_of_training(self) -> None:
         for condition, stack in (("sustained", {**LIMITED, "costs": {"gemm_efficiency": 1}}), ("training", LIMITED)):
-            gemms = {k["args"]["kernel"]: k for k in self.kernels(stack) if k["name"].startswith("gemm_")}
-            points = [{"kernel": k["name"], "dtype": "bf16", "dims": gemm_dims(k), "time": f"{k['dur']} us"}
-                      for k in gemms.values()]
+            points = self.gemm_points(stack)
             profile = {**SHIPPED, "condition": condition, "points": points, "provenance": {"power_limit": "500 W"}}
             for original in (LIMITED, {**LIMITED, "power_limit": "700 W"}):
                 self.assert_unchanged(original, device_profile=profile)
+
+    def test_a_gpu_whose_published_runs_are_slower_than_simulated(self) -> None:
+        self.job = {**JOB, "topology": "dgx-b200"}
+        shipped = json.loads((ROOT / "topologies/calibrations/b200.json").read_text())
+        points = self.gemm_points("torchtitan")
+        self.assert_unchanged("torchtitan", device_profile={**shipped, "condition": "training", "points": points})
 
     def test_the_files_of_a_trace_alone_and_together(self) -> None:
         for stack, pause_us in (("torchtitan", 0), (LIMITED, 100e3)):
