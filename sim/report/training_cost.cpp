@@ -7,6 +7,13 @@
 #include "sim/report/owned_cost.h"
 
 namespace stepcast {
+namespace {
+
+Dollars with_billed_network(const Scenario& scenario, Dollars rent, Dollars network) {
+  return billed_network_price(scenario) > DollarsPerHour{} ? rent + network : rent;
+}
+
+}  // namespace
 
 TrainingCost training_cost(const Scenario& scenario, const Report& report) {
   const double count = report.facts->counts_tokens() ? 1e12 : 1e9;
@@ -16,7 +23,7 @@ TrainingCost training_cost(const Scenario& scenario, const Report& report) {
   if (report.run)
     return {.amount = amount,
             .time = report.run->time,
-            .rent = bill_of_job(scenario, report).money,
+            .rent = with_billed_network(scenario, report.run->rent, report.run->network),
             .energy = report.run->energy};
   const double steps = report.steps_per_trillion_tokens * (count / 1e12);
   return {
@@ -35,8 +42,7 @@ Dollars money_of_training(const Scenario& scenario, const Report& report) {
 
 Dollars money_per_step(const Scenario& scenario, const Report& report) {
   if (const auto owned = owned_cost(scenario, report)) return owned->per_step;
-  const bool bills_network = billed_network_price(scenario) > DollarsPerHour{};
-  return report.rent_per_step + (bills_network ? report.network_per_step : Dollars(0));
+  return with_billed_network(scenario, report.rent_per_step, report.network_per_step);
 }
 
 std::string allowance_text(const WholeRun& run) {

@@ -118,9 +118,8 @@ struct Bill {
   bool pays_idle_hours() const { return run.time.value() < 0.99 * 3600 * paid_hours; }
 };
 
-/// Returns the cost of a training run under the GPU price offer `offer`. `step` must have no prices
-/// set. The power in `step` is facility power at a PUE of `usage_effectiveness`, and `electricity`
-/// is the price per joule.
+/// Returns the cost of a training run under the GPU price offer `offer`. The power in `step` is
+/// facility power at a PUE of `usage_effectiveness`, and `electricity` is the price per joule.
 Bill bill_of(const Offer& offer, const RunSettings& settings, const RunStep& step,
              DollarsPerJoule electricity, double usage_effectiveness, const RunData& data = {});
 

@@ -121,10 +121,6 @@ WholeRun whole_run(const RunSettings& settings, const RunStep& step,
   if (run.ends) add_allowance(settings, step, run);
   run.setup = settings.setup.value_or(Seconds(0));
   run.time += run.setup;
-  const double gpus = (step.nodes + static_cast<double>(settings.spare_nodes)) * step.gpus_per_node;
-  const Seconds billed = std::max(run.time, settings.min_rental.value_or(Seconds(0)));
-  run.rent = step.rent_per_gpu_hour * billed * gpus;
-  run.network = step.network_price * run.time;
   run.energy = step.power * run.time;
   return run;
 }

@@ -1,4 +1,4 @@
-// Extrapolates a predicted step to a whole run: time, cost and energy, including failures,
+// Extrapolates a predicted step to a whole run: time and energy, including failures,
 // checkpoints, planned stops and an allowance for the rest of a project. It uses closed-form
 // arithmetic only.
 #pragma once
@@ -9,16 +9,14 @@
 
 namespace stepcast {
 
-/// Time, tokens, size, power and prices of one training step, from which a whole training run is
+/// Time, tokens, size and power of one training step, from which a whole training run is
 /// extrapolated.
 struct RunStep {
   Seconds time;
   double tokens = 0;
   double nodes = 1;  ///< node count; a failure of any node stops the job
   double gpus_per_node = 8;
-  DollarsPerHour rent_per_gpu_hour;
   Watts power;                    ///< power draw of the whole job, at the wall
-  DollarsPerHour network_price;   ///< hourly cost of the job's share of the network
   double samples = 0;             ///< samples per step; needed if the run length is in epochs
   double installed_per_node = 0;  ///< the GPUs that a node has, used or not; 0 if unknown
 };
@@ -31,8 +29,9 @@ struct WholeRun {
   Seconds setup, saving, repeated, restarts, planned_stops;
   Seconds between_failures;
   Seconds checkpoint_interval;
-  Dollars rent;  ///< GPU rental cost, including spare nodes
-  Dollars network;
+  /// The rent of the GPUs, including spare nodes, and the cost of the network. Only the run of a
+  /// Report has them, from its bill.
+  Dollars rent, network;
   Joules energy;  ///< assumes full power even while training is stalled
   /// False if the run is interrupted too often to ever finish. `time` is then infinite.
   bool ends = true;

@@ -43,8 +43,7 @@ class SeededRun {
   }
 
   RunSettings settings;
-  RunStep step{
-      .time = Seconds(1), .tokens = 1, .rent_per_gpu_hour = {}, .power = {}, .network_price = {}};
+  RunStep step{.time = Seconds(1), .tokens = 1, .power = {}};
   Preemptions preemptions;
 
  private:

@@ -31,9 +31,7 @@ RunStep month(double nodes) {
           .tokens = 1e6,
           .nodes = nodes,
           .gpus_per_node = 8,
-          .rent_per_gpu_hour = {},
-          .power = Watts(7920 * 1.25 * nodes),
-          .network_price = {}};
+          .power = Watts(7920 * 1.25 * nodes)};
 }
 RunSettings settings() {
   RunSettings run = default_run_settings();

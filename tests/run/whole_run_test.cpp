@@ -5,6 +5,8 @@
 #include <cmath>
 #include <random>
 
+#include "sim/run/offer.h"
+
 namespace stepcast {
 namespace {
 
@@ -73,9 +75,12 @@ RunStep llama3() {
           .tokens = tokens,
           .nodes = 2048,
           .gpus_per_node = 8,
-          .rent_per_gpu_hour = DollarsPerHour(3),
-          .power = Watts(20e6),
-          .network_price = DollarsPerHour(0)};
+          .power = Watts(20e6)};
+}
+Dollars llama3_rent(const RunSettings& settings) {
+  Offer offer;
+  offer.price = DollarsPerHour(3);
+  return bill_of(offer, settings, llama3(), {}, 1).money;
 }
 RunSettings llama3_settings() {
   RunSettings settings = default_run_settings();
@@ -99,7 +104,7 @@ TEST(WholeRun, Llama3LosesMostToRestarts) {
   EXPECT_NEAR(run.repeated / run.time, 0.005, 0.001);
   EXPECT_NEAR(run.restarts / run.time, 0.067, 0.002);
   EXPECT_NEAR(run.planned_stops / run.time, 0.008, 0.001);
-  EXPECT_NEAR(run.rent.value(), 86e6, 0.5e6);
+  EXPECT_NEAR(llama3_rent(llama3_settings()).value(), 86e6, 0.5e6);
   EXPECT_NEAR(run.energy.value() / 3.6e12, 35, 0.5);  // GWh
 }
 
@@ -108,7 +113,7 @@ TEST(WholeRun, SlowerCheckpointsAndRestartsCostWhatTheyDid) {
   settings.checkpoint_blocking = Seconds(60);
   const WholeRun blocked = whole_run(settings, llama3());
   EXPECT_NEAR(blocked.goodput(), 0.83, 0.005);
-  EXPECT_NEAR(blocked.rent.value(), 95e6, 0.7e6);
+  EXPECT_NEAR(llama3_rent(settings).value(), 95e6, 0.7e6);
   settings = llama3_settings();
   settings.restart = Seconds(1800);
   EXPECT_NEAR(whole_run(settings, llama3()).goodput(), 0.84, 0.015);
@@ -133,7 +138,7 @@ TEST(WholeRun, TheAllowanceGrowsWithTheProjectUnlessItIsStated) {
   const RunStep step = llama3();
   const WholeRun bare = whole_run(settings, step);
   settings.allowance = 0.25;
-  EXPECT_NEAR(whole_run(settings, step).rent / bare.rent, 1.25, 1e-9);
+  EXPECT_NEAR(llama3_rent(settings) / llama3_rent(llama3_settings()), 1.25, 1e-9);
   EXPECT_EQ(bare.allowance_sigma, 0);
   settings.allowance.reset();
   const WholeRun usual = whole_run(settings, step);

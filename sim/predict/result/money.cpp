@@ -1,7 +1,6 @@
 #include "sim/predict/result/money.h"
 
 #include <algorithm>
-#include <utility>
 
 #include "sim/cost/cost_model.h"
 #include "sim/predict/result/run_step.h"
@@ -71,7 +70,7 @@ Bill bill_of_job(const Scenario& scenario, const Report& report,
   RunSettings settings = scenario.run;
   if (!settings.has_length()) settings.tokens = step.tokens = 1;
   Offer offer = scenario.rental_terms ? *scenario.rental_terms : Offer{};
-  offer.price = std::exchange(step.rent_per_gpu_hour, {}) + billed_network_price(scenario);
+  offer.price = scenario.topology.price_per_gpu_hour + billed_network_price(scenario);
   offer.ownership = ownership;
   return bill_of(offer, settings, step, scenario.topology.electricity_price,
                  scenario.topology.power_usage_effectiveness,
@@ -96,6 +95,7 @@ void add_money(const Scenario& scenario, Report& report) {
   report.run = bill.run;
   // The report lists the network apart from the rent.
   report.run->rent = bill.money;
+  report.run->network = scenario.network_price_per_gpu * places * bill.run.time;
   if (!bill.run.ends) return;
   if (const DollarsPerHour network = billed_network_price(scenario); network > DollarsPerHour{}) {
     report.run->network = Dollars(network.value() * bill.gpus * bill.paid_hours);

@@ -15,10 +15,7 @@ RunStep run_step(const Scenario& scenario, const Report& report) {
           .tokens = report.facts->tokens,
           .nodes = nodes,
           .gpus_per_node = gpus / nodes,
-          .rent_per_gpu_hour = scenario.topology.price_per_gpu_hour,
           .power = report.average_power,
-          .network_price = scenario.network_price_per_gpu *
-                           static_cast<double>(scenario.num_gpus + report.idle_gpus),
           .samples = report.facts->samples,
           .installed_per_node = static_cast<double>(scenario.topology.node.installed_gpus())};
 }

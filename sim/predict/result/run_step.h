@@ -5,6 +5,9 @@
 
 namespace stepcast {
 
+/// The z-scores of the 75th and 90th percentiles of a normal distribution.
+inline constexpr double kUpperQuartile = 0.6745, kUpperDecile = 1.2816;
+
 std::int64_t num_gpus(const Report& report);
 
 /// Returns the time, tokens, power and prices of one step, for extrapolation to a whole training

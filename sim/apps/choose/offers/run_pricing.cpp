@@ -17,9 +17,6 @@
 namespace stepcast {
 namespace {
 
-// The z-scores of the 75th and 90th percentiles of a normal distribution.
-constexpr double kUpperQuartile = 0.6745, kUpperDecile = 1.2816;
-
 /// Returns the largest z-score for which `holds(z)` is true. The predicate must be monotonic: true
 /// up to some z-score and false above it.
 template <typename Holds>
@@ -68,7 +65,6 @@ class BillOdds {
     if (!offer.ownership && offer.file.empty() && !topology_.node_groups.empty())
       offer_.price = mean_rent(topology_, gpus) + billed_network_price(*answer.scenario);
     step_.power = step_.power * growth;
-    step_.rent_per_gpu_hour = step_.network_price = DollarsPerHour{};
     expected_ = slowed_by(1);
     // A slower step does not make the project a larger one.
     if (expected_.run.ends) run_.allowance = expected_.run.allowance_share();

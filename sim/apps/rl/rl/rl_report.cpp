@@ -9,6 +9,7 @@
 #include "sim/base/quantity_text.h"
 #include "sim/base/text/human_text.h"
 #include "sim/base/text/shown_unit.h"
+#include "sim/predict/result/run_step.h"
 #include "sim/report/answer_parts.h"
 #include "sim/report/evidence_report.h"
 #include "sim/report/facts_report.h"
@@ -47,14 +48,13 @@ std::pair<std::string, std::string> run_line(const Scenario& billed, const Repor
   if (!run.ends)
     return {"whole run", "never finishes: failures are too frequent to reach the next checkpoint"};
   const ShownUnit unit = unit_of_run(run.time);
-  constexpr double kScoreOfDecile = 1.2816;
   const auto at = [&](double score, Seconds step) {
     return unit.text(run.time.value() * run.factor_at(score, step / report.expected_step_time));
   };
   const std::string allowance = allowance_text(run);
   return {with_thousands(run.steps) + (run.steps == 1 ? " step" : " steps"),
-          duration_text(run.time) + " (likely " + at(-kScoreOfDecile, report.step_time_p10) +
-              " to " + at(kScoreOfDecile, report.step_time_p90) + "), " +
+          duration_text(run.time) + " (likely " + at(-kUpperDecile, report.step_time_p10) + " to " +
+              at(kUpperDecile, report.step_time_p90) + "), " +
               money_before_comma(billed, money_of_training(billed, report)) +
               count_text(run.tokens) + " tokens" + (allowance.empty() ? "" : "; " + allowance)};
 }
