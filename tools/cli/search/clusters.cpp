@@ -300,10 +300,6 @@ Workloads complete_question(OfferQuestion& question, const SearchArguments& argu
                 "the device profile in a folder of --measured cannot apply to a comparison of "
                 "clusters; use --topology, or give that file to --profile instead",
                 {"--measured"});
-  if (question.limits.is_assumed)
-    assume_and_print(source, "default_deadline",
-                     std::string("assuming --deadline ") + kAssumedDeadline,
-                     {{"deadline", kAssumedDeadline}}, "--deadline");
   const auto workload_of = [&](ScenarioSource of_defaults) {
     const Workload workload = Workload(std::move(of_defaults), library).with(rental);
     return gpus > 0 && scenario.name().empty() ? workload.loadable_on(gpus) : workload;
@@ -399,21 +395,25 @@ int choose_cluster(const SearchArguments& arguments, bool names_cluster,
   question.is_brief = !arguments.json && !arguments.verbose && arguments.page.empty() &&
                       arguments.csv.empty() && !audience.has_form;
   std::vector<Listing> listings;
-  const Workloads workloads =
-      complete_question(question, arguments, names_cluster, listings, library);
-  const Workload& workload = workloads.usual;
+  Workloads workloads = complete_question(question, arguments, names_cluster, listings, library);
+  Workload& workload = workloads.usual;
   arguments.limit_memory(question, workload);
   const LaunchOptions launch = arguments.launch_options(workload, 1);
   OfferComparison comparison = compare_with_progress(workload, question, options);
+  std::string assumed = kAssumedDeadline;
   // The user's budget matters more than an assumed deadline.
   if (RunLimits& limits = question.limits; limits.is_assumed && limits.budget &&
                                            comparison.first() &&
                                            !comparison.first()->meets_limits()) {
-    limits.deadline = duration_of("365d");
-    print_note(assumption_note("default_deadline",
-                               "assuming --deadline 365d instead, to meet the budget",
-                               {{"deadline", "365d"}}, "--deadline"));
+    assumed = "365d";
+    limits.deadline = duration_of(assumed);
     comparison = compare_with_progress(workload, question, options);
+  }
+  if (question.limits.is_assumed) {
+    ScenarioSource source = workload.source();
+    assume_and_print(source, "default_deadline", "assuming --deadline " + assumed,
+                     {{"deadline", assumed}}, "--deadline");
+    workload = Workload(std::move(source), library);
   }
   comparison.warnings = workload.source().notes.warnings();
   const auto rows = std::ranges::count(comparison.plans, "", &PricedPlan::refused);
