@@ -328,6 +328,9 @@ OfferComparison compare_replica_offers(const OfferQuestion& question, const Repl
     ranking = rank_replicas(question, run, records, Outlook::kExpected);
   }
   remove_bounds(ranking);
+  add_cheapest_answer(ranking.comparison, [&](std::size_t answer) {
+    return ranking.visited[answer].basis != ScriptBasis::kBound;
+  });
   rank_by_money(ranking.comparison);
   add_saving_of_edits(ranking.comparison);
   return std::move(ranking.comparison);

@@ -114,6 +114,30 @@ class Buying(unittest.TestCase):
             self.assertIn(min(rows, key=lambda row: (row["cost_usd"], row["days"]))["label"], table)
         self.assertRegex(lead, r"(?s)master weights.*days old.*--verbose has \d more cautions")
 
+    def test_only_the_deadline_that_applies_is_noted(self) -> None:
+        line = f"search {SMALL} {self.offers(['h100,dgx-h100,on_demand,2.8,,2'])} --budget "
+        for budget, exit_code, deadline in ("1M", 0, "90d"), ("1", 4, "365d"):
+            notes = self.stepcast(line + budget, exit_code).stderr
+            self.assertEqual(re.findall(r"--deadline (\w+)", notes), [deadline])
+
+    def test_a_hurried_rl_purchase_has_the_cheapest_row(self) -> None:
+        line = "--model qwen3-0.6b --rl --rl-steps 200 --topologies h100 --deadline 60d --value-per-day "
+        rows = self.search(line + "2k")["plans"]
+        cheapest = self.search(line + "0")["recommendation"]
+        self.assertGreater(rows[0]["cost_usd"], 1.1 * cheapest["cost_usd"])
+        self.assertEqual(min(row["cost_usd"] for row in rows), cheapest["cost_usd"])
+
+    def test_a_rented_network_has_one_price_per_gpu_hour_in_a_purchase_and_its_prediction(self) -> None:
+        (self.folder / "t.json").write_text(json.dumps(
+            {"name": "t", "like": "dgx-h100", "network_hardware": {"price_per_switch_hour": "2 USD/h"}}))
+        shares = []
+        for gpus in 8, 64:
+            row = self.search(f"{SMALL} --topologies t.json --gpus {gpus} --effort 0.02 -o s{gpus}.json")["plans"][0]
+            run = json.loads(self.stepcast(f"predict s{gpus}.json --json").stdout)["run"]
+            self.assertAlmostEqual((run["rent_usd"] + run["network_usd"]) / row["cost_usd"], 1, places=5)
+            shares.append(run["network_usd"] / run["rent_usd"])
+        self.assertAlmostEqual(shares[0] / shares[1], 1, places=5)
+
     def test_an_implausible_price_gets_one_warning_wherever_it_is_stated(self) -> None:
         job = "--model smollm2-135m --tokens 1B --gpus 1"
         (self.folder / "q.csv").write_text("GPU,Price per GPU hour,Term\nH100,210,on demand\n")

@@ -119,6 +119,13 @@ class Records(unittest.TestCase):
         self.assertLessEqual(best["money_usd"], grid["plans"][0]["money_usd"])
         self.assertTrue(any("capture it again on this cluster" in choice.get("refused", "") for choice in found))
 
+    def test_a_hurried_search_has_the_cheapest_row(self) -> None:
+        line = "search in/ddp.json --tokens 1T --topologies h100 --deadline 1y "
+        rows = self.json(line + "--value-per-day 100k")["plans"]
+        captured, = self.json(line + "--gpus 8")["plans"]
+        self.assertGreater(rows[0]["num_gpus"], 16)
+        self.assertLessEqual(min(row["money_usd"] for row in rows), captured["money_usd"])
+
     def test_timed_operators_replace_the_models_and_narrow_the_interval(self) -> None:
         lines = gzip.decompress((self.folder / "in/ddp.capture.gz").read_bytes()).decode().splitlines()
         calls = [line.split()[1] for line in lines if line.startswith("call ") and '"aten.mm.default"' in line]

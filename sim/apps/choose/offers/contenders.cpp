@@ -399,4 +399,26 @@ void add_choices(const OfferQuestion& question, OfferComparison& comparison,
     add_saving_of_machine(question, find, floor, comparison);
 }
 
+void add_cheapest_answer(OfferComparison& comparison,
+                         const std::function<bool(std::size_t)>& can_show) {
+  if (!comparison.sizes_are_searched) return;
+  const std::vector<ClusterAnswer>& answers = comparison.answers;
+  std::vector<PricedPlan> rows = comparison.plans;
+  std::erase_if(rows,
+                [](const PricedPlan& row) { return !row.meets_limits() || row.lacks_utilization; });
+  std::optional<PricedPlan> cheapest;
+  for (const PricedPlan& row : rows)
+    for (std::size_t i = 0; i < answers.size(); ++i) {
+      if (answers[i].topology != answers[row.answer].topology || (can_show && !can_show(i)))
+        continue;
+      PricedPlan plan = priced_plan(comparison, row.offer, i);
+      if (plan.meets_limits() && (!cheapest || plan.bill.money < cheapest->bill.money))
+        cheapest = std::move(plan);
+    }
+  if (cheapest && std::ranges::all_of(rows, [&](const PricedPlan& row) {
+        return cheapest->bill.money * (1 + kSearchMargin) < row.bill.money;
+      }))
+    comparison.plans.push_back(std::move(*cheapest));
+}
+
 }  // namespace stepcast

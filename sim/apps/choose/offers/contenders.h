@@ -52,4 +52,9 @@ OfferQuestion question_about(std::vector<Offer> offers, const OfferQuestion& que
 /// empty.
 const PricedPlan& best_choice_of(const OfferComparison& comparison);
 
+/// Adds a row for the cheapest of `comparison.answers` within the limits, if it costs clearly less
+/// than every row within them. `can_show` tells by its index whether an answer may become a row.
+void add_cheapest_answer(OfferComparison& comparison,
+                         const std::function<bool(std::size_t)>& can_show = {});
+
 }  // namespace stepcast

@@ -153,6 +153,7 @@ OfferComparison compare_rl_offers(const OfferQuestion& question, const RlSearchO
     RlSizeSearch search(offers, options, library, part);
     for (std::size_t offer = 0; offer < offers.offers.size(); ++offer) search.add_choices(offer);
   });
+  add_cheapest_answer(comparison);
   rank_by_money(comparison);
   return comparison;
 }
