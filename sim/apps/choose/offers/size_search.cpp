@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <bit>
+#include <cmath>
 #include <numeric>
 #include <set>
 
@@ -174,12 +175,15 @@ class SizeSearch {
   }
 
   /// Returns the GPU count at which the search starts: enough GPUs to hold twice the training state
-  /// in memory and, at an assumed MFU, to meet the deadline.
+  /// in memory, to hold the frozen weights and, at an assumed MFU, to meet the deadline.
   double starting_count(const Scenario& scenario) const {
     if (terms_.has_fixed_size) return static_cast<double>(counts_.back());
     const WorkloadFacts facts = workload_facts(scenario);
+    const auto memory = static_cast<double>(memory_of_rank(scenario, 0).value());
+    // A frozen weight counts as one byte, since it may be quantized or offloaded.
+    const auto frozen_bytes = static_cast<double>(facts.parameters - facts.trainable_parameters);
     const double to_fit =
-        2 * facts.checkpoint_bytes / static_cast<double>(memory_of_rank(scenario, 0).value());
+        std::max(2 * facts.checkpoint_bytes / memory, std::ceil(frozen_bytes / memory));
     const FlopsPerSec peak = scenario.topology.device.peak(facts.precision);
     if (!comparison_.limits.deadline || peak == FlopsPerSec{}) return to_fit;
     RunStep step;
