@@ -10,7 +10,7 @@ inline constexpr double kUpperQuartile = 0.6745, kUpperDecile = 1.2816;
 
 std::int64_t num_gpus(const Report& report);
 
-/// Returns the time, tokens, power and prices of one step, for extrapolation to a whole training
+/// Returns the time, tokens, size and power of one step, for extrapolation to a whole training
 /// run. `report` must be the report of `scenario`, which supplies the prices.
 RunStep run_step(const Scenario& scenario, const Report& report);
 
