@@ -1,6 +1,6 @@
 // A collective as data: which rank passes which chunk to whom, in which step. Schedules have no
 // clock: tests/support/verify_collective.h proves that one does what it should,
-// network/message_level.h runs it over a network, and a live communicator runs it on real numbers.
+// network/message/ runs it over a network, and a live communicator runs it on real numbers.
 #pragma once
 
 #include <cstdint>

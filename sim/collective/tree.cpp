@@ -10,11 +10,9 @@
 #include "sim/collective/tree_shape.h"
 
 namespace stepcast {
-namespace {
 
-/// Parents by rank: the trees join the first ranks of blocks; inside, each hangs on the one before.
-std::vector<std::uint32_t> parents_of_ranks(std::span<const std::uint32_t> blocks,
-                                            std::uint32_t tree) {
+std::vector<std::uint32_t> chained_tree_parents(std::span<const std::uint32_t> blocks,
+                                                std::uint32_t tree) {
   const auto count = static_cast<std::uint32_t>(blocks.size());
   std::vector<std::uint32_t> heads;
   std::uint32_t ranks = 0;
@@ -26,6 +24,8 @@ std::vector<std::uint32_t> parents_of_ranks(std::span<const std::uint32_t> block
     parents[heads[block]] = of_blocks[block] == kTreeRoot ? kTreeRoot : heads[of_blocks[block]];
   return parents;
 }
+
+namespace {
 
 /// Gives every transfer the first step in which its data is there and both ends have a free port: a
 /// rank sends one chunk and receives one chunk per step.
@@ -62,7 +62,7 @@ struct Tree {
 Tree make_tree(std::span<const std::uint32_t> blocks, std::uint32_t index) {
   constexpr std::uint32_t kLanesPerTree = 4;  // up, and down to three children at the most
   Tree tree;
-  tree.parents = parents_of_ranks(blocks, index);
+  tree.parents = chained_tree_parents(blocks, index);
   const auto ranks = static_cast<std::uint32_t>(tree.parents.size());
   tree.order = children_first(tree.parents);
   tree.up_lane = index * kLanesPerTree;

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <span>
 #include <vector>
 
 namespace stepcast {
@@ -11,6 +12,11 @@ inline constexpr std::uint32_t kTreeRoot = 0xffffffffu;
 /// Parents in one of two binary trees (`tree` 0 or 1) over `count` vertices; kTreeRoot for the
 /// root. Who is inside one tree is a leaf of the other [Sanders, Speck and Traeff 2009].
 std::vector<std::uint32_t> double_tree_parents(std::uint32_t count, std::uint32_t tree);
+
+/// Returns each rank's parent in a tree over nodes with `blocks` ranks each. The tree joins the
+/// first ranks of the nodes, and the other ranks of a node form a chain.
+std::vector<std::uint32_t> chained_tree_parents(std::span<const std::uint32_t> blocks,
+                                                std::uint32_t tree);
 
 /// Parents in the tree of switches over `nodes` nodes, level by level with the leaves first; a
 /// switch has up to `radix` children, and node m hangs on switch m / radix.

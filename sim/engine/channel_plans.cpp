@@ -13,14 +13,6 @@ ChannelPlans::ChannelPlans(const FoldedChannels& channels, const Job& job, const
       hash_(hash),
       plans_(channels.classes().size() * transfers.size()) {}
 
-const NetworkProfile& ChannelPlans::slowest_network(std::uint32_t channel_class,
-                                                    std::uint32_t transfer) const {
-  const auto& models = costs_.models();
-  const std::uint32_t slowest =
-      models.size() == 1 ? 0 : slowest_plan(channel_class, transfers_[transfer]).second;
-  return models[slowest]->network(transfers_[transfer].by_node);
-}
-
 std::pair<FlowPlan, std::uint32_t> ChannelPlans::slowest_plan(std::uint32_t channel_class,
                                                               const TransferKey& transfer) const {
   const JobChannels& all = channels_.unfolded();

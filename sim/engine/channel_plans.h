@@ -35,17 +35,15 @@ class ChannelPlans {
     if (!plan) plan = make(channel_class, transfers_[transfer]);
     return *plan;
   }
-  /// Of the member that does worst at it: members on different devices know the network
-  /// differently.
-  const NetworkProfile& slowest_network(std::uint32_t channel_class, std::uint32_t transfer) const;
+  /// Returns the plan of the slowest member and the index of its cost model. Members on different
+  /// devices have different network profiles.
+  std::pair<FlowPlan, std::uint32_t> slowest_plan(std::uint32_t channel_class,
+                                                  const TransferKey& transfer) const;
   /// Bytes per second by link class.
   std::vector<double> capacities(const Fabric& fabric) const;
   double capacity(const Fabric& fabric, std::uint32_t link) const;
 
  private:
-  /// Of the model that sets the pace, and its number.
-  std::pair<FlowPlan, std::uint32_t> slowest_plan(std::uint32_t channel_class,
-                                                  const TransferKey& transfer) const;
   ClassPlan make(std::uint32_t channel_class, const TransferKey& transfer) const;
 
   const FoldedChannels& channels_;

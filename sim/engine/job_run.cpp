@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <deque>
+#include <functional>
 #include <optional>
 #include <string>
 #include <utility>
@@ -11,9 +12,9 @@
 #include "sim/engine/channel_plans.h"
 #include "sim/engine/link_use.h"
 #include "sim/engine/meetings.h"
+#include "sim/engine/message/job_messages.h"
 #include "sim/engine/processors.h"
 #include "sim/engine/rank_walk.h"
-#include "sim/network/message_level.h"
 
 namespace stepcast {
 namespace {
@@ -26,7 +27,9 @@ class JobRun {
         with_account_(choices.with_account &&
                       (prepared.options.attribute || prepared.options.spans)),
         macros_(choices.compile.macros),
-        solver_(choices.solver ? *choices.solver : simgrid_solver()),
+        solver_(prepared.options.fidelity == Fidelity::kMessage ? simgrid_message_solver()
+                : choices.solver                                ? *choices.solver
+                                                                : simgrid_solver()),
         costs_(costs),
         plans_(folded_, prepared.job, costs, prepared.ops.transfers(), choices.hash),
         meetings_(folded_, plans_, solver_,
@@ -80,28 +83,8 @@ class JobRun {
 
   /// Over the links themselves: nothing is folded.
   void carry_chunk_by_chunk() {
-    capacities_.clear();
-    for (const Link& link : prepared_.fabric.links()) capacities_.push_back(costs_.capacity(link));
-    message_level_.emplace(solver_, prepared_.fabric, capacities_);
-    meetings_.set_carrier([this](std::uint32_t channel_class, std::uint32_t transfer, double start,
-                                 FlowSolver::Callback done) {
-      solver_.at(start, [this, channel_class, transfer, done = std::move(done)]() mutable {
-        start_chunks(channel_class, transfer, std::move(done));
-      });
-    });
-  }
-
-  void start_chunks(std::uint32_t channel_class, std::uint32_t transfer,
-                    FlowSolver::Callback done) {
-    const std::uint32_t id = folded_.classes()[channel_class].channel;
-    const JobChannel& channel = prepared_.channels.channels[id];
-    const NetworkProfile& network = plans_.slowest_network(channel_class, transfer);
-    const TransferKey& what = prepared_.ops.transfers()[transfer];
-    if (channel.is_group())
-      message_level_->start(network, prepared_.channels.geometry[id], what.kind, what.size,
-                            std::move(done));
-    else
-      message_level_->start_message(network, channel.from, channel.to, what.size, std::move(done));
+    capacities_ = messages_.emplace(prepared_, costs_, plans_).capacities();
+    meetings_.set_carrier(std::bind_front(&JobMessages::carry, &*messages_));
   }
 
   void share_processors() {
@@ -277,7 +260,7 @@ class JobRun {
       steps_ += walks_[next].advance();
     }
     advancing_ = false;
-    if (prepared_.options.progress && steps_ >= next_progress_) report_progress();
+    if (prepared_.options.progress && steps_ >= next_progress_ && !messages_) report_progress();
   }
 
   /// A report visits every rank class, so the interval between reports grows with their number.
@@ -395,8 +378,8 @@ class JobRun {
   std::vector<Overlap> overlaps_;  // by program
   ChannelPlans plans_;
   Meetings meetings_;
-  std::vector<double> capacities_;             // of the solver's links
-  std::optional<MessageLevel> message_level_;  // Fidelity::kMessage
+  std::vector<double> capacities_;       // of the solver's links
+  std::optional<JobMessages> messages_;  // with Fidelity::kMessage; reports the progress itself
   std::optional<Processors> processors_;
   struct Joint {
     std::optional<Channel> channel;

@@ -34,14 +34,11 @@ std::vector<LinkUse> busiest_of_each_place(std::vector<LinkUse> uses, const Fabr
   return chosen;
 }
 
-/// Returns how many times each block is called per step, indexed by program and then by block.
-std::vector<std::vector<std::uint32_t>> count_calls(const Job& job) {
-  std::vector<std::vector<std::uint32_t>> counts;
-  for (const Program& program : job.programs) {
-    std::vector<std::uint32_t>& calls = counts.emplace_back(program.blocks.size());
-    for (const Call& call : program.calls) ++calls[call.block];
-  }
-  return counts;
+/// Returns how many times each block is called per step.
+std::vector<std::uint32_t> count_calls(const Program& program) {
+  std::vector<std::uint32_t> calls(program.blocks.size());
+  for (const Call& call : program.calls) ++calls[call.block];
+  return calls;
 }
 
 /// Returns how many times per step program `id` issues each distinct transfer on `channel`.
@@ -112,7 +109,8 @@ std::vector<LinkUse> find_busiest_links(const PreparedJob& job, ChannelPlans& pl
                   .alike = alike.links.size[link],
                   .capacity = plans.capacity(job.fabric, alike.links.representative[link])};
   AlikeLoads loads(job);
-  const auto calls = count_calls(job.job);
+  std::vector<std::vector<std::uint32_t>> calls;
+  for (const Program& program : job.job.programs) calls.push_back(count_calls(program));
   for (std::uint32_t id = 0; id < alike.channels.count(); ++id) {
     const std::uint32_t channel = alike.channels.representative[id];
     const FoldGraph::Member member = first_member(job.channels, channel);
@@ -132,6 +130,14 @@ std::vector<LinkUse> find_busiest_links(const PreparedJob& job, ChannelPlans& pl
     }
   }
   return busiest_of_each_place(std::move(uses), job.fabric);
+}
+
+std::map<std::uint32_t, std::uint32_t> count_transfers(const PreparedJob& job,
+                                                       std::uint32_t channel) {
+  const FoldGraph::Member member = first_member(job.channels, channel);
+  const std::uint32_t program = job.job.ranks[member.rank].program;
+  return times_asked(job, program, static_cast<Channel>(member.port),
+                     count_calls(job.job.programs[program]));
 }
 
 }  // namespace stepcast

@@ -3,6 +3,7 @@
 // after the simulation.
 #pragma once
 
+#include <map>
 #include <vector>
 
 #include "sim/engine/channel_plans.h"
@@ -13,5 +14,9 @@ namespace stepcast {
 /// Returns the busiest link of each network tier (place_of(LinkKind)) that carries traffic, busiest
 /// first.
 std::vector<LinkUse> find_busiest_links(const PreparedJob& job, ChannelPlans& plans);
+
+/// Returns how often per step each of JobOps::transfers() runs on one of JobChannels::channels.
+std::map<std::uint32_t, std::uint32_t> count_transfers(const PreparedJob& job,
+                                                       std::uint32_t channel);
 
 }  // namespace stepcast

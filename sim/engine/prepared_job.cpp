@@ -31,12 +31,6 @@ const Job& checked(const Job& job, const Fabric& fabric, const SimulateOptions& 
                  "one processor per rank, and nothing folded");
   STEPCAST_CHECK(static_cast<std::int64_t>(job.ranks.size()) <= fabric.num_gpus(),
                  "more ranks than GPUs in the fabric");
-  if (options.fidelity == Fidelity::kMessage && fabric.has_hashed_cables())
-    throw Error(ErrorKind::kUnsupported,
-                "--fidelity message is not supported on this hashed fabric: it needs a fat_tree "
-                "that states its uplinks and has no queue_pairs, channels_per_peer, planes, "
-                "uplink_efficiency or faults; use "
-                "the default fidelity");
   return job;
 }
 

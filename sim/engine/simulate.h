@@ -1,7 +1,7 @@
 // The simulating interpreter: simulate(job, fabric, costs) -> when everything happens. Compute runs
-// on the ranks' own clocks, bytes on the wire run in SimGrid. Folding: ranks, communicators and
-// links that colour refinement finds alike are simulated once; the result is exact, or they are
-// kept apart.
+// on the ranks' own clocks. By default SimGrid only divides the links' bandwidth among transfers;
+// at message fidelity its engine runs the step. Folding: ranks, communicators and links that colour
+// refinement finds alike are simulated once; the result is exact, or they are kept apart.
 #pragma once
 
 #include <array>
@@ -23,7 +23,7 @@ namespace stepcast {
 
 enum class Fidelity : std::uint8_t {
   kFluid,    ///< a collective is one coupled activity; closed form where it provably shares no link
-  kMessage,  ///< every chunk is a flow: the reference, up to some 100 ranks
+  kMessage,  ///< every chunk is a SimGrid communication, and no rank is folded: the reference
 };
 
 enum class Folding : std::uint8_t {
@@ -37,6 +37,7 @@ class KnownChannels;
 struct SimulateOptions {
   Fidelity fidelity = Fidelity::kFluid;
   Folding folding = Folding::kFull;
+  std::uint32_t hash_seed = 0;   ///< pins queue pairs to hashed cables, at message fidelity
   std::vector<double> slowdown;  ///< by rank, of compute; empty: all 1 (stragglers have > 1)
   std::vector<Seconds> start;    ///< by rank: when its CPU begins; empty: all at zero
   /// By rank: those with one number share a core or a GPU (processors.h); empty: each has its own.

@@ -30,6 +30,13 @@ class PairGeometry {
   double bandwidth() const { return bandwidth_; }  ///< nominal, of the slowest link
   Seconds latency() const { return latency_; }     ///< of its links
   const LinkWeights& links() const { return links_; }
+  /// Returns a copy with this bandwidth, and without link latency.
+  PairGeometry with_bandwidth(double bandwidth) const {
+    PairGeometry copy = *this;
+    copy.bandwidth_ = bandwidth;
+    copy.latency_ = Seconds(0);
+    return copy;
+  }
 
  private:
   bool same_node_ = true;
@@ -69,7 +76,7 @@ class GroupGeometry {
   bool has_switch() const { return has_switch_; }    ///< an NVSwitch joins the ranks of a node
   bool is_in_racks() const { return is_in_racks_; }  ///< Its first node spans_hosts().
 
-  /// For message_level.h: the GPUs of channel `channel` in ring order, and the links of a message
+  /// The GPUs of channel `channel` in ring order, and the links of a message
   /// from one to the other, appended. Between nodes it leaves and enters through the channel's
   /// NICs; with `on_rail_of_receiver`, through those of the receiver's place in its node
   /// (has_pxn()).
@@ -81,6 +88,20 @@ class GroupGeometry {
   }
   void route(const Fabric& fabric, int channel, std::uint32_t from, std::uint32_t to,
              bool on_rail_of_receiver, std::vector<LinkId>& path) const;
+  /// As route(), but with the detours of `fabric` instead of those that this group has chosen.
+  void route_over(const Fabric& fabric, int channel, std::uint32_t from, std::uint32_t to,
+                  bool on_rail_of_receiver, std::vector<LinkId>& path) const;
+
+  /// Returns a copy with these bandwidths for all algorithms, and without link latencies. Its
+  /// timing_of() is thus that of the software alone (message/chunk_plan.h).
+  GroupGeometry with_bandwidths(double intra, double inter) const {
+    GroupGeometry copy = *this;
+    copy.intra_bandwidth_ = copy.trees_.intra_bandwidth = copy.exchange_.intra_bandwidth = intra;
+    copy.inter_bandwidth_ = copy.trees_.inter_bandwidth = copy.exchange_.inter_bandwidth = inter;
+    copy.ring_latency_ = copy.tree_latency_ = copy.exchange_.latency = Seconds(0);
+    copy.longest_ring_hop_ = copy.longest_tree_hop_ = copy.exchange_.mean_latency = Seconds(0);
+    return copy;
+  }
 
   /// Ring bandwidth over all channels at nominal capacities, as the links inside nodes allow it (a
   /// GPU's NVLink rate with a switch), and as those between nodes do (the sum of a node's NICs).
@@ -148,8 +169,6 @@ class GroupGeometry {
   void load_trees(const Fabric& fabric);
   void find_tree_latency(const Fabric& fabric);
   void take_better(GroupGeometry other);
-  void route_over(const Fabric& fabric, int channel, std::uint32_t from, std::uint32_t to,
-                  bool on_rail_of_receiver, std::vector<LinkId>& path) const;
   std::size_t place_of_node(const Fabric& fabric, std::uint32_t gpu) const;
 
   int num_ranks_ = 0;

@@ -1,19 +1,41 @@
 #include "sim/predict/ecmp.h"
 
 #include "sim/engine/job_run.h"
+#include "sim/network/message/chunk_plan.h"
 
 namespace stepcast {
+namespace {
+
+/// Returns the median of several ECMP seeds. The cost of the first seed decides their number.
+Simulation simulate_message_seeds(Topology topology, std::int64_t gpus, const Job& job,
+                                  const JobCosts& costs, const SimulateOptions& options) {
+  std::vector<Simulation> simulations;
+  std::vector<std::pair<Seconds, int>> times;
+  SimulateOptions seeded = options;
+  int seeds = num_message_seeds(kMaxChunks);
+  for (int seed = 0; seed < seeds; ++seed) {
+    topology.route_draw = seeded.hash_seed = static_cast<std::uint32_t>(seed);
+    if (options.progress)
+      seeded.progress = [&](double share) { options.progress((seed + share) / seeds); };
+    simulations.push_back(simulate(job, Fabric(topology, gpus), costs, seeded));
+    times.emplace_back(simulations.back().step_time, seed);
+    seeds = num_message_seeds(simulations.front().flows);
+  }
+  const Draws drawn(times);
+  Simulation median = std::move(simulations[static_cast<std::size_t>(drawn.middle().second)]);
+  median.route_draws = seeds;
+  median.draws_from = drawn.from();
+  median.draws_to = drawn.to();
+  return median;
+}
+
+}  // namespace
 
 Simulation simulate_draws(Topology topology, const Job& job, const Fabric& first,
                           const JobCosts& costs, const SimulateOptions& options) {
   const std::int64_t gpus = first.num_gpus();
-  if (first.has_hashed_cables() && options.fidelity == Fidelity::kMessage &&
-      !topology.seeded_hashing) {
-    // Message-level simulation needs a concrete route for every chunk. Choose ECMP routes with a
-    // seeded hash, instead of estimating the effect of hash collisions statistically.
-    topology.seeded_hashing = true;
-    return simulate_draws(topology, job, Fabric(topology, gpus), costs, options);
-  }
+  if (options.fidelity == Fidelity::kMessage && (first.has_hashed_cables() || first.hashes()))
+    return simulate_message_seeds(std::move(topology), gpus, job, costs, options);
   const int draws = first.num_route_draws();
   if (draws == 1 && first.has_hashed_cables())
     return simulate_with_hash_range(job, first, costs, options);

@@ -1,7 +1,7 @@
 // Simulates a step on a network with ECMP routing, where the step time depends on the hash seed.
 // Fat trees and rail networks are simulated with the expected number of hash collisions
-// (sim/network/collisions.h). If routes are instead chosen with a concrete seed, several seeds are
-// simulated and the median is reported.
+// (sim/network/collisions.h). If routes are instead chosen with a concrete seed, as they are at
+// message fidelity, several seeds are simulated and the median is reported.
 #pragma once
 
 #include <algorithm>

@@ -19,7 +19,7 @@ inline void PrintTo(const NetworkShape& shape, std::ostream* out) { *out << shap
 inline Topology with_fabric(FabricSpec fabric, std::int64_t nodes = 8, std::int64_t nics = 4) {
   Topology topology = nvswitch_cluster({.nodes = nodes, .nics = nics});
   topology.fabric = std::move(fabric);
-  topology.seeded_hashing = true;  // Chunks need routes.
+  topology.seeded_hashing = true;  // Both fidelities then take the same routes.
   return topology;
 }
 

@@ -4,7 +4,7 @@
 #include <algorithm>
 #include <vector>
 
-#include "sim/network/message_level.h"
+#include "sim/network/message/message_network.h"
 #include "tests/network/small_clusters.h"
 
 namespace stepcast {
@@ -52,23 +52,26 @@ inline std::vector<double> fluid(const Fabric& fabric, const NetworkProfile& pro
   return ends;
 }
 
+inline ChunkPlan chunks_of(const ClusterPlatform& platform, const NetworkProfile& profile,
+                           const LaunchedCollective& launch) {
+  const GroupGeometry group(platform.fabric(), launch.ranks, true, scheduled_ways(profile.choices));
+  return plan_chunks(platform, profile, group, launch.kind, launch.size,
+                     profile.choices.of(launch.kind, launch.size),
+                     plan_collective(group, profile, launch.kind, launch.size));
+}
+
 /// The same chunk by chunk.
 inline std::vector<double> messages(const Fabric& fabric, const NetworkProfile& profile,
-                                    const std::vector<LaunchedCollective>& launches) {
-  FlowSolver& solver = simgrid_solver();
-  solver.reset(effective_capacities(fabric, profile));
-  MessageLevel level(solver, fabric, effective_capacities(fabric, profile));
-  std::vector<double> ends(launches.size(), -1);
-  std::vector<GroupGeometry> groups;
-  for (const LaunchedCollective& launch : launches)
-    groups.emplace_back(fabric, launch.ranks, true, scheduled_ways(profile.choices));
-  for (std::size_t i = 0; i < launches.size(); ++i)
-    solver.at(launches[i].start, [&, i] {
-      level.start(profile, groups[i], launches[i].kind, launches[i].size,
-                  [&, i] { ends[i] = solver.now(); });
-    });
-  solver.run();
-  return ends;
+                                    const std::vector<LaunchedCollective>& launches,
+                                    const MessageNetwork::Observer& observer = {}) {
+  const ClusterPlatform platform(fabric);
+  std::vector<ChunkPlan> plans;
+  std::vector<double> starts;
+  for (const LaunchedCollective& launch : launches) {
+    plans.push_back(chunks_of(platform, profile, launch));
+    starts.push_back(launch.start);
+  }
+  return simulate_chunks(platform, profile, plans, starts, observer);
 }
 
 inline double latest(const std::vector<double>& ends) {

@@ -50,7 +50,7 @@ INSTANTIATE_TEST_SUITE_P(Networks, EveryShape, testing::ValuesIn(network_shapes(
 TEST_P(EveryShape, RingsTakeWhatTheirChunksTake) {
   using enum CollectiveKind;
   for (CollectiveKind kind : {kAllReduce, kAllGather, kReduceScatter}) {
-    if (kind != kAllGather && fabric_.num_gpus() > 64) continue;  // seconds each
+    if (kind != kAllGather && fabric_.gpus_per_node() >= 64) continue;  // seconds each
     EXPECT_NEAR(
         ratio(fabric_, by(Algorithm::kRing, kind), {all_of(fabric_), kind, Bytes(8'000'000'000)}),
         1, kWithin)

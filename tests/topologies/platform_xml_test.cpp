@@ -9,6 +9,7 @@
 #include <simgrid/s4u.hpp>
 
 #include "sim/base/file_io.h"
+#include "sim/network/message/cluster_platform.h"
 #include "tests/support/scratch_folder.h"
 #include "tests/topologies/samples.h"
 #include "tests/topology/clusters.h"
@@ -31,7 +32,6 @@ Topology with_fabric(Topology topology, const FabricSpec& fabric) {
 
 Topology fat_tree(std::int64_t nodes, std::int64_t uplinks, std::int64_t leaves_per_pod) {
   Topology topology = nvswitch_cluster(nodes, 4, 2);
-  topology.seeded_hashing = true;  // as in the exported platform
   return with_fabric(topology, {.kind = FabricKind::kFatTree,
                                 .nodes_per_leaf = 2,
                                 .oversubscription = 2,
@@ -82,25 +82,27 @@ Topology torus_pods() {
   return topology;
 }
 
-bool is_our_route(const Fabric& fabric, std::int64_t from, std::int64_t to) {
+bool is_our_route(const ClusterPlatform& platform, std::int64_t from, std::int64_t to) {
   const auto host = [](std::int64_t gpu) { return sg::Host::by_name("gpu" + std::to_string(gpu)); };
-  const std::vector<LinkId> path = route(fabric, from, to);
+  const std::vector<LinkId> path = platform.route(from, to);
   std::vector<sg::Link*> links;
   double latency = 0;
   host(from)->route_to(host(to), links, &latency);
   if (links.size() != path.size()) return false;
   for (std::size_t i = 0; i < path.size(); ++i)
     if (links[i]->get_name() != "link" + std::to_string(path[i]) ||
-        links[i]->get_bandwidth() != fabric.links()[path[i]].capacity.value())
+        links[i]->get_bandwidth() != platform.links()[path[i]].capacity.value())
       return false;
-  return std::abs(latency - fabric.latency_of(path).value()) < 1e-12;
+  return std::abs(latency -
+                  platform.fabric().latency_of(route(platform.fabric(), from, to)).value()) < 1e-12;
 }
 
-/// True when SimGrid sees the links of Fabric::route() in their order, named and as fast as ours,
+/// True when SimGrid sees the simulated links in their order, named and as fast as ours,
 /// for all pairs or `pairs` random ones, and moves a gigabyte from the first GPU to the last at the
 /// rate of the slowest, after the latency of all.
 bool simgrid_agrees(const Topology& topology, const std::string& file, int pairs = 0) {
   const Fabric fabric(topology, topology.num_gpus());
+  const ClusterPlatform platform(fabric);
   sg::Engine engine("test");
   engine.load_platform(file);
   engine.seal_platform();
@@ -108,22 +110,23 @@ bool simgrid_agrees(const Topology& topology, const std::string& file, int pairs
   if (pairs == 0)
     for (std::int64_t from = 0; from < gpus; ++from)
       for (std::int64_t to = 0; to < gpus; ++to)
-        if (from != to && !is_our_route(fabric, from, to)) return false;
+        if (from != to && !is_our_route(platform, from, to)) return false;
   std::mt19937_64 random(7);
   for (int i = 0; i < pairs; ++i) {
     const auto from = static_cast<std::int64_t>(random() % static_cast<std::uint64_t>(gpus));
     const std::int64_t near = from / 8 * 8 + (from + 3) % 8;  // half of them in one node
     const std::int64_t to =
         i % 2 == 0 ? near : static_cast<std::int64_t>(random() % static_cast<std::uint64_t>(gpus));
-    if (from != to && !is_our_route(fabric, from, to)) return false;
+    if (from != to && !is_our_route(platform, from, to)) return false;
   }
-  for (LinkId link = 0; link < fabric.links().size(); link += 97)
-    if (sg::Link::by_name("link" + std::to_string(link))->get_property("name") !=
-        fabric.link_name(link))
+  for (LinkId link = 0; link < platform.links().size(); link += 97)
+    if (!platform.is_split(link) &&
+        sg::Link::by_name("link" + std::to_string(link))->get_property("name") !=
+            fabric.link_name(platform.fabric_link(link)))
       return false;
   double slowest = 1e18;
-  for (const LinkId link : route(fabric, 0, last))
-    slowest = std::min(slowest, fabric.links()[link].capacity.value());
+  for (const LinkId link : platform.route(0, last))
+    slowest = std::min(slowest, platform.links()[link].capacity.value());
   const double expected = 1e9 / slowest + fabric.latency_of(route(fabric, 0, last)).value();
   sg::Actor::create("sender", sg::Host::by_name("gpu0"), [&] {
     sg::Comm::sendto(sg::Host::by_name("gpu0"), sg::Host::by_name("gpu" + std::to_string(last)),
@@ -144,7 +147,7 @@ TEST_F(PlatformXmlDeathTest, IsWhatSimgridLoadsAndRoutesAsWeDo) {
   for (const Topology& plain :
        {nvswitch_cluster(1), nvswitch_cluster(3, 4, 2), rail_cluster(5, 2, 2.5), rail_cluster(5, 2),
         rail_cluster(4, 2, 1, 4, 2), chain_cluster(2, 4), pcie_cluster(3), fat_tree(7, 0, 0),
-        fat_tree(12, 0, 2), fat_tree(7, 3, 0), dragonfly(13), rail_only(3, 4, 4),
+        fat_tree(12, 0, 2), fat_tree(7, 3, 0), fat_tree(8, 2, 2), dragonfly(13), rail_only(3, 4, 4),
         rail_only(3, 4, 2), switch_graph(), two_data_centers(), torus_pods()}) {
     const Topology topology = with_device(plain);
     const std::string file = folder_.write("platform" + std::to_string(number++) + ".xml",

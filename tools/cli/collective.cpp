@@ -9,6 +9,7 @@
 #include "sim/predict/result/network_notes.h"
 #include "tools/cli/collective_sweep.h"
 #include "tools/cli/commands.h"
+#include "tools/cli/common/simulation_arguments.h"
 #include "tools/cli/common/sizes.h"
 #include "tools/cli/live/collective_live.h"
 
@@ -216,6 +217,7 @@ void add_collective(Options& options, std::function<int()>& run) {
            "run several groups concurrently, as in NCCL_TESTS_SPLIT: \"MOD 8\" (ranks 0, 8, 16, "
            "... form a group), \"DIV 8\" (ranks 0 to 7 form a group), \"AND 0x7\", \"OR 0x7\"")
       .excludes(live);
+  declare_fidelity(options, simulated.fidelity).excludes(live);
   options.add("--json", arguments->json, "print JSON instead of the table");
   run = [arguments] { return run_collective(*arguments); };
 }

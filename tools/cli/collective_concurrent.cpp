@@ -10,7 +10,7 @@
 #include "sim/network/bench/concurrent_bench.h"
 #include "sim/network/busy_links.h"
 #include "sim/predict/result/network_notes.h"
-#include "tools/cli/collective_setup.h"
+#include "tools/cli/collective_sweep.h"
 
 namespace stepcast::cli {
 namespace {
@@ -235,16 +235,20 @@ std::string concurrent_collectives(const CollectiveSetup& setup, const std::stri
                     setup.topology.name +
                     "\" span several generations, which is not supported for concurrent groups; "
                     "reduce --gpus to one generation (stepcast jobs supports several)");
+  const MessageSweep simulated = run_message_sweep(setup, parse_rank_split(split));
   std::deque<ConcurrentDraw> draws;
   do draws.emplace_back(setup, split, draws.size());
-  while (std::ssize(draws) < draws.front().fabric.num_route_draws());
+  while (std::ssize(draws) <
+         (setup.by_message ? std::ssize(simulated) : draws.front().fabric.num_route_draws()));
   const ConcurrentBench& bench = draws.front().bench;
   ConcurrentResults table;
-  table.has_collisions = draws.front().fabric.has_hashed_cables();
+  table.has_collisions = !setup.by_message && draws.front().fabric.has_hashed_cables();
   for (const std::int64_t size : setup.sizes) {
     std::vector<Together> runs;
     for (const ConcurrentDraw& draw : draws)
-      runs.push_back({draw.bench.run(setup.network, Bytes(size), setup.settings), &draw});
+      runs.push_back({setup.by_message ? simulated[runs.size()].at(size)
+                                       : draw.bench.run(setup.network, Bytes(size), setup.settings),
+                      &draw});
     std::ranges::stable_sort(runs, {}, &Together::makespan);
     const Together& middle = runs[runs.size() / 2];
     const auto of_size = fold_alike(bench, size, middle.outcomes);

@@ -94,19 +94,25 @@ Fabric CollectiveSetup::fabric(std::uint64_t route_draw) const {
   return Fabric(drawn, alike ? nodes * topology.node.gpus : topology.num_gpus());
 }
 
-FlowPlan CollectiveSetup::plan(const CollectiveBench& bench, Bytes size) const {
-  FlowPlan slowest = bench.plan(network, size, settings);
+const NetworkProfile& CollectiveSetup::slowest_network(const CollectiveBench& bench,
+                                                       Bytes size) const {
+  const NetworkProfile* slowest = &network;
   for (const NetworkProfile& other : further_networks)
-    if (const FlowPlan plan = bench.plan(other, size, settings);
-        plan.uncontended > slowest.uncontended)
-      slowest = plan;
-  return slowest;
+    if (bench.plan(other, size, settings).uncontended >
+        bench.plan(*slowest, size, settings).uncontended)
+      slowest = &other;
+  return *slowest;
+}
+
+FlowPlan CollectiveSetup::plan(const CollectiveBench& bench, Bytes size) const {
+  return bench.plan(slowest_network(bench, size), size, settings);
 }
 
 CollectiveSetup set_up_collective(const CollectiveArguments& arguments,
                                   std::vector<std::int64_t> sizes) {
   CollectiveSetup setup;
   setup.sizes = std::move(sizes);
+  setup.by_message = arguments.fidelity == "message";
   setup.settings = settings_of(arguments);
   const Library library = find_library();
   setup.topology = load_topology(arguments.topology, library);

@@ -18,6 +18,7 @@ struct CollectiveArguments {
   std::vector<std::string> changes;  // of the topology
   std::string algorithm, protocol;
   std::string concurrent;  // empty: one group of all ranks
+  std::string fidelity = "fluid";
   bool single_process = false;
 };
 
@@ -29,11 +30,13 @@ struct CollectiveSetup {
   std::int64_t gpus = 0, per_node = 0;
   BenchSettings settings;
   std::vector<std::int64_t> sizes;
+  bool by_message = false;  ///< --fidelity message
 
   /// The nodes that are used, and no more: a large topology makes large tables of links.
   /// `route_draw`: of hashed ways. Throws Error(kInfeasible) when there are not enough.
   Fabric fabric(std::uint64_t route_draw = 0) const;
   /// Members of different generations know the network differently: the slowest sets the pace.
+  const NetworkProfile& slowest_network(const CollectiveBench& bench, Bytes size) const;
   FlowPlan plan(const CollectiveBench& bench, Bytes size) const;
 };
 

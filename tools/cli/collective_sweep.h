@@ -2,9 +2,11 @@
 // of GPUs for a range of sizes.
 #pragma once
 
+#include <map>
 #include <string>
 #include <vector>
 
+#include "sim/network/bench/concurrent_bench.h"
 #include "tools/cli/collective_setup.h"
 
 namespace stepcast::cli {
@@ -35,5 +37,11 @@ struct Sweep {
 };
 
 Sweep run_sweep(const CollectiveSetup& setup);
+
+/// The outcomes at message fidelity, indexed by ECMP seed, message size and group.
+using MessageSweep = std::vector<std::map<std::int64_t, std::vector<ConcurrentBench::Outcome>>>;
+/// Simulates all sizes in SimGrid, and shows the progress. Returns no seeds at the default
+/// fidelity. Throws Error(kUnsupported) before it starts if there are too many chunks.
+MessageSweep run_message_sweep(const CollectiveSetup& setup, const RankSplit& split = {});
 
 }  // namespace stepcast::cli

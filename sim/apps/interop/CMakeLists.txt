@@ -1,4 +1,4 @@
-stepcast_module(sim/apps/interop/topologies topology LIBRARIES PkgConfig::PUGIXML)
+stepcast_module(sim/apps/interop/topologies network LIBRARIES PkgConfig::PUGIXML)
 stepcast_module(sim/apps/interop/kineto compute)
 stepcast_module(sim/apps/interop/chakra front kineto)
 stepcast_module(sim/apps/interop/timings base)

@@ -100,12 +100,14 @@ FlowPlan CollectiveBench::plan(const NetworkProfile& profile, Bytes size,
                                         collisions_.front(), settings.hash);
   if (op_ == BenchOp::kBroadcast && num_ranks() > 1 && settings.choice.is_free())
     overlap_calls(profile, size, plan);
-  if (settings.launch == BenchLaunch::kSingleProcess)
-    plan.uncontended = std::max(plan.uncontended, single_process_time(profile));
-  if (settings.launch == BenchLaunch::kPython)
-    plan.uncontended = std::max(plan.uncontended, profile.python_floor);
+  plan.uncontended = std::max(plan.uncontended, launch_time(profile, settings.launch));
   plan.channels = channels_of(profile, size, plan);
   return plan;
+}
+
+Seconds CollectiveBench::launch_time(const NetworkProfile& profile, BenchLaunch launch) const {
+  if (launch == BenchLaunch::kSingleProcess) return single_process_time(profile);
+  return launch == BenchLaunch::kPython ? profile.python_floor : Seconds(0);
 }
 
 int CollectiveBench::channels_of(const NetworkProfile& profile, Bytes size,

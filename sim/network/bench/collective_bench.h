@@ -38,6 +38,9 @@ class CollectiveBench {
                   const CollectiveChoice& choice = {});
 
   int num_ranks() const { return group_.num_ranks(); }
+  const GroupGeometry& group() const { return group_; }
+  /// Returns the time that the host needs to launch the operation, which it takes at least.
+  Seconds launch_time(const NetworkProfile& profile, BenchLaunch launch) const;
 
   /// Returns copies of the benches whose flows collide with each other's on a hashed fabric.
   static std::vector<CollectiveBench> together(const Fabric& fabric,

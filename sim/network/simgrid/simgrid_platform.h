@@ -1,21 +1,23 @@
-// What SimGrid does for the network: it divides the bandwidth of links among the transfers that are
-// under way. Its platform is two hosts and a pool of links without latency. A transfer is an
-// actor-free Comm between the two hosts, and its route is whatever it was given. So topology and
-// routing stay in our own code, and a pool whose capacities are set anew serves one simulation
-// after the other.
+// The SimGrid engine of this process, with pools of hosts and links that serve one simulation after
+// the other. A transfer is an actor-free Comm between two hosts. Its route is given with it,
+// because SimGrid's zones have one route per pair of hosts, and NCCL has one per channel and queue
+// pair.
 //
-// Time is ours (flow_clock.cpp): SimGrid's clock stands at zero for good, and a transfer ends
-// when it is told to. A clock that went on from one simulation to the next would let the last bits
-// of a result depend on what was simulated before.
+// The flow model (simgrid_solver.cpp) only reads the transfers' rates. SimGrid's clock stands still
+// meanwhile, and a transfer ends when it is told to. At message fidelity (simgrid_messages.cpp),
+// transfers have their real payloads, and the engine runs.
 //
 // With a latency on a link, model CM02 shares the link in proportion to 1/latency: so links have
-// none. Cross-traffic, the TCP window and the correction factors of LV08 are off.
+// none, and a timer delays each arrival. Cross-traffic, the TCP window and the correction factors
+// of LV08 are off.
 #pragma once
 
+#include <functional>
 #include <map>
 #include <simgrid/s4u.hpp>
 #include <span>
 #include <string>
+#include <vector>
 
 // SimGrid's smaller headers lean on s4u.hpp.
 #include <simgrid/kernel/resource/Model.hpp>
@@ -60,25 +62,39 @@ class SimgridPlatform {
  public:
   using Route = GivenRouteZone::Links;
 
-  SimgridPlatform();
+  static SimgridPlatform& instance();
   SimgridPlatform(const SimgridPlatform&) = delete;
   SimgridPlatform& operator=(const SimgridPlatform&) = delete;
 
   PoolLink add_link(const std::string& name, double capacity);
 
-  /// Starts a transfer, which takes part in the next share().
-  SharedTransfer start(const Route& route);
+  /// A payload so large that SimGrid never finishes the transfer before end() is called.
+  static constexpr double kEndless = 0x1p62;
+  /// Starts a transfer between two hosts, which takes part in the next share() or run().
+  SharedTransfer start(const Route& route, std::uint32_t from = 0, std::uint32_t to = 1,
+                       double bytes = kEndless);
   /// Divides the links anew among all transfers.
-  void share() { network_->next_occurring_event(0); }
+  void share() { network_->next_occurring_event(simgrid::s4u::Engine::get_clock()); }
   /// Ends transfers, whose links are free in the next share(). Each has taken part in a share().
   void end(std::span<SharedTransfer> transfers);
 
+  /// Sets the function that ends all endless transfers.
+  void on_clear(std::function<void()> end_all) { end_all_ = std::move(end_all); }
+  /// Ends all endless transfers, and rewinds the clock if this SimGrid allows it.
+  void clear();
+  /// Runs the engine until no transfer and no timer is left.
+  void run() { engine_.run(); }
+  /// Returns the transfers that the latest advance of the clock has finished.
+  const auto& finished_actions() const { return *network_->get_finished_action_set(); }
+
  private:
+  SimgridPlatform();
+  simgrid::s4u::Host* host(std::uint32_t index);
+
   simgrid::s4u::Engine engine_;
-  GivenRouteZone* zone_ = nullptr;  // of the two hosts; SimGrid owns it
-  GivenRouteZone* pool_ = nullptr;  // of the links; lives as long as the process
-  simgrid::s4u::Host* source_ = nullptr;
-  simgrid::s4u::Host* destination_ = nullptr;
+  GivenRouteZone* pool_ = nullptr;  // of the hosts and links; lives as long as the process
+  std::vector<simgrid::s4u::Host*> hosts_;
+  std::function<void()> end_all_;
   simgrid::kernel::resource::Model* network_ = nullptr;
 };
 

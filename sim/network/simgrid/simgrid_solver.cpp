@@ -14,6 +14,11 @@ namespace {
 /// passed to solve(), and stays registered until it ends.
 class SimgridLinks final : public MaxminBackEnd {
  public:
+  SimgridLinks() {
+    platform_.on_clear([this] { reset({}); });
+  }
+  ~SimgridLinks() override { platform_.on_clear({}); }
+
   void reset(std::span<const double> capacities) override {
     for (FlowId flow = 0; flow < transfers_.size(); ++flow) end(flow);
     remove_ended();
@@ -76,7 +81,7 @@ class SimgridLinks final : public MaxminBackEnd {
     return index;
   }
 
-  SimgridPlatform platform_;
+  SimgridPlatform& platform_ = SimgridPlatform::instance();
   std::vector<PoolLink> links_;
   // The SimGrid implementation object of each link, cached to avoid a dynamic cast.
   SimgridPlatform::Route hops_;

@@ -2,11 +2,15 @@
 
 namespace stepcast::cli {
 
-void SimulationArguments::declare(Options& options) {
-  options
+Option& declare_fidelity(Options& options, std::string& fidelity) {
+  return options
       .add("--fidelity", fidelity,
-           "fluid: each collective is one activity; message: each chunk is a flow (for small jobs)")
+           "fluid: each collective is one flow; message: SimGrid simulates each chunk (slower)")
       .one_of({"fluid", "message"});
+}
+
+void SimulationArguments::declare(Options& options) {
+  declare_fidelity(options, fidelity);
   options
       .add("--no-fold", folding,
            "simulate equivalent ranks separately: none (or no value) unfolds all ranks, dp unfolds "

@@ -8,6 +8,8 @@
 
 namespace stepcast::cli {
 
+Option& declare_fidelity(Options& options, std::string& fidelity);
+
 struct SimulationArguments {
   std::string fidelity = "fluid";
   std::string folding = "full";

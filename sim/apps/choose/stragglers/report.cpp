@@ -47,7 +47,9 @@ UnevenSteps uneven_steps(const Scenario& even, const SlowCluster& slow, Report& 
   UnevenSteps steps;
   if (asked.jitter) require_equal_microbatches(even, "--jitter");
   if (!asked.slow.empty()) {
-    const Report without = predict(even).report;
+    SimulateOptions options;
+    options.fidelity = slow.options.fidelity;
+    const Report without = predict(even, options).report;
     raise_expectation(slow.scenario,
                       without.expected_time_of(std::min(report.busy_time, without.busy_time)),
                       report);

@@ -11,6 +11,7 @@
 #include "sim/apps/interop/topologies/platform_zones.h"
 #include "sim/base/quantity_text.h"
 #include "sim/base/xml_text.h"
+#include "sim/network/message/cluster_platform.h"
 
 namespace stepcast {
 namespace {
@@ -48,8 +49,8 @@ End end_of_gpu(std::int64_t gpu, bool in_zone_of_its_own) {
 End end_of_zone(std::size_t zone) { return {zone_name(zone), gateway_of(zone)}; }
 
 /// SimGrid knows one route for every pair: dragonflies go straight.
-Topology with_single_ways(Topology topology) {
-  topology.seeded_hashing = true;
+Topology with_single_ways(Topology topology, std::int64_t num_gpus) {
+  topology.seeded_hashing |= num_gpus > kMostGpusWithCables;
   topology.fabric.routing = FabricRouting::kMinimal;
   for (DataCenter& center : topology.data_centers) center.fabric.routing = FabricRouting::kMinimal;
   return topology;
@@ -58,10 +59,13 @@ Topology with_single_ways(Topology topology) {
 class PlatformWriter {
  public:
   PlatformWriter(const Topology& topology, std::int64_t num_gpus)
-      : topology_(topology), fabric_(with_single_ways(topology), num_gpus) {}
+      : topology_(topology),
+        fabric_(with_single_ways(topology, num_gpus), num_gpus),
+        platform_(fabric_, num_gpus > kMostGpusWithCables ? std::nullopt
+                                                          : std::optional<std::uint64_t>(0)) {}
 
   std::string write() {
-    if (fabric_.num_nodes() == 1 || fabric_.hashes())
+    if (fabric_.num_nodes() == 1 || fabric_.hashes() || platform_.has_cables())
       write_pairs();
     else
       write_zones(zones_of(fabric_));
@@ -192,12 +196,13 @@ class PlatformWriter {
     for (const Wire& wire : fabric_.wires())
       if (wire.link != Wire::kNoLink)
         names[wire.link] = fabric_.name_of(wire.from) + " -> " + fabric_.name_of(wire.to);
-    for (LinkId id = 0; id < names.size(); ++id) {
-      const Link& link = fabric_.links()[id];
+    for (LinkId id = 0; id < platform_.links().size(); ++id) {
+      if (platform_.is_split(id)) continue;
+      const Link& link = platform_.links()[id];
       xml_ += "<link id=\"" + link_id(id) + "\" bandwidth=\"" + exact(link.capacity.value()) +
               "Bps\" latency=\"" + exact(link.latency.value()) +
-              "s\" sharing_policy=\"SHARED\"><prop id=\"name\" value=\"" + xml_escaped(names[id]) +
-              "\"/></link>\n";
+              "s\" sharing_policy=\"SHARED\"><prop id=\"name\" value=\"" +
+              xml_escaped(names[platform_.fabric_link(id)]) + "\"/></link>\n";
     }
   }
   void add_spoke(const End& end, const End& hub, const LinkPath& up, const LinkPath& down) {
@@ -216,14 +221,11 @@ class PlatformWriter {
     for (const LinkId link : links) xml_ += "<link_ctn id=\"" + link_id(link) + "\"/>";
     xml_ += "</" + tag + ">\n";
   }
-  LinkPath route(std::int64_t from, std::int64_t to) const {
-    LinkPath path;
-    fabric_.route(from, to, path);
-    return path;
-  }
+  LinkPath route(std::int64_t from, std::int64_t to) const { return platform_.route(from, to); }
 
   const Topology& topology_;
   Fabric fabric_;
+  ClusterPlatform platform_;
   std::string xml_;
 };
 

@@ -10,9 +10,12 @@ namespace stepcast {
 
 /// SimGrid takes 5 s of CPU time and some 200 MB to load a file of this size.
 inline constexpr std::size_t kMostPlatformBytes = 250'000'000;
+/// Hashed cables need a route for each pair of GPUs. Larger exports are sprayed, unless the fabric
+/// supports Topology::seeded_hashing.
+inline constexpr std::int64_t kMostGpusWithCables = 512;
 
 /// XML of version 4.1 (SimGrid 3.32's simgrid.dtd): hosts gpu0, gpu1, ... in rank order, a link for
-/// every direction, named by its property "name", and the routes of Fabric::route(). `speed` of a
+/// every direction, named by its property "name", and the routes of ClusterPlatform. `speed` of a
 /// host is the device's fp32 peak and says little about a real kernel. The configuration inside
 /// asks for max-min sharing: model CM02 without cross traffic and TCP's windows. Where links have a
 /// latency of their own, that model gives flows of longer latency a smaller share. Equal topologies

@@ -1,9 +1,14 @@
 // Chunk by chunk, collectives take what the textbooks say; and the coupled transfers of
 // collective_flows.h take what the chunks take, alone and when groups share NICs and spine.
-#include "sim/network/message_level.h"
+#include "sim/network/message/message_network.h"
 
 #include <gtest/gtest.h>
 
+#include <cmath>
+#include <set>
+#include <stdexcept>
+
+#include "tests/network/network_shapes.h"
 #include "tests/network/rungs.h"
 
 namespace stepcast {
@@ -42,27 +47,87 @@ TEST(MessageLevel, ExchangesInsideAndBetweenNodesGoSideBySide) {
               32e-3, 1e-10);
 }
 
-TEST(MessageLevel, DoubleTreeComesNearTwiceTheBuffer) {
-  // 8 nodes, 25 GB/s, 500 MB: 2 * 0.5 / 25 = 40 ms, plus filling the pipeline of 32 pieces per
-  // tree.
+TEST(MessageLevel, DoubleTreeMeetsTheTextbook) {
+  // Sanders et al. 2009: the busiest node sends twice the buffer. 2 * 2 GB / 25 GB/s = 160 ms.
   const Fabric fabric(nvswitch_cluster({.nodes = 8}), 64);
   NetworkProfile profile = with_hops(0, 0, true);
-  for (ProtocolCosts& costs : profile.protocols) costs.ring_efficiency = 0.1;
-  const LaunchedCollective launch{gpus(8, 8), CollectiveKind::kAllReduce, Bytes(500'000'000)};
-  const double time = messages(fabric, profile, {launch})[0];
-  EXPECT_GT(time, 40e-3 * 0.85);  // roots and leaves of so small a tree carry less than 2 S
-  EXPECT_LT(time, 40e-3 * 1.35);
+  profile.choices.of(CollectiveKind::kAllReduce).algorithms = {Algorithm::kTree};
+  const LaunchedCollective launch{gpus(8, 8), CollectiveKind::kAllReduce, Bytes(2'000'000'000)};
+  EXPECT_NEAR(messages(fabric, profile, {launch})[0] / 160e-3, 1, 0.005);
+}
+
+TEST(MessageLevel, NvlsGoesThroughTheSwitch) {
+  // A GPU sends its 800 MB and its slice of 100 MB. In a ring it would send 1,400 MB.
+  const Fabric fabric(nvswitch_cluster({.nodes = 1}), 8);
+  NetworkProfile profile = for_generation(shipped_profile("nccl-ib"), "hopper");
+  profile.choices.of(CollectiveKind::kAllReduce).algorithms = {Algorithm::kNvls};
+  const std::uint32_t nvswitch = ClusterPlatform(fabric).switch_host(0);
+  double sent = 0;
+  messages(fabric, profile, {{gpus(8), CollectiveKind::kAllReduce, Bytes(800'000'000)}},
+           [&](const SentChunk& chunk) {
+             EXPECT_NE(chunk.from == nvswitch, chunk.to == nvswitch);
+             if (chunk.from == 3) sent += chunk.bytes;
+           });
+  EXPECT_NEAR(sent, 900e6, 1);
+}
+
+TEST(MessageLevel, AConnectionSendsOneWindowPerRoundTrip) {
+  // Two channels have 8 MB in flight, and a round trip takes 10 ms. Of 800 MB, the last window
+  // leaves after 99 round trips. 4 MB leave at the WAN's 20 GB/s. Both arrive 5 ms later.
+  Topology topology = two_data_centers();
+  topology.wan[0].latency = Seconds(5e-3);
+  const Fabric fabric(topology, 64);
+  NetworkProfile profile = with_hops(0, 0);
+  profile.connection_buffer = Bytes(4'000'000);
+  profile.choices.of(CollectiveKind::kAllGather).protocols = {Protocol::kSimple};
+  const auto time = [&](std::int64_t sent) {
+    return messages(fabric, profile,
+                    {{gpus(2, 32), CollectiveKind::kAllGather, Bytes(2 * sent)}})[0];
+  };
+  EXPECT_NEAR(time(800'000'000), 0.995, 1e-8);
+  EXPECT_NEAR(time(4'000'000), 5.2e-3, 1e-8);
+}
+
+TEST(MessageLevel, QueuePairsCollideOnCables) {
+  // A message's two channels take one or both of two cables of 12.5 GB/s: 80 or 40 ms for 1 GB.
+  Topology topology = nvswitch_cluster({.nodes = 2, .nics = 1});
+  topology.fabric = {
+      .kind = FabricKind::kFatTree, .nodes_per_leaf = 1, .hashed = true, .uplinks = 2};
+  const Fabric fabric(topology, 16);
+  const NetworkProfile profile = with_hops(0, 0);
+  std::set<long> milliseconds;
+  for (std::uint64_t seed = 0; seed < 20; ++seed) {
+    const ClusterPlatform platform(fabric, seed);
+    const ChunkPlan plan = plan_message_chunks(platform, profile, 0, 8, Bytes(1'000'000'000));
+    milliseconds.insert(std::lround(1e3 * simulate_chunks(platform, profile, {&plan, 1})[0]));
+  }
+  EXPECT_EQ(milliseconds, (std::set<long>{40, 80}));
+}
+
+TEST(MessageLevel, AnAbortedSimulationChangesNoLaterOne) {
+  const Fabric fabric(nvswitch_cluster({.nodes = 4, .nics = 4}), 32);
+  const NetworkProfile profile = with_hops(1e-6, 5e-6);
+  const std::vector<LaunchedCollective> launches{
+      {gpus(4, 8), CollectiveKind::kAllReduce, Bytes(777'000'000)},
+      {gpus(4, 8, 1), CollectiveKind::kAllGather, Bytes(333'000'000), 1e-3}};
+  const auto coupled = fluid(fabric, profile, launches),
+             chunks = messages(fabric, profile, launches);
+  const auto stop = [](const auto&...) { throw std::runtime_error("stop"); };
+  EXPECT_THROW(messages(fabric, profile, launches, stop), std::runtime_error);
+  EXPECT_EQ(fluid(fabric, profile, launches), coupled);
+  FlowSolver& solver = simgrid_solver();
+  solver.reset(std::vector{1e3});
+  for (const double bytes : {1e3, 1e6}) solver.start(std::vector{0U}, bytes, 0, stop);
+  EXPECT_THROW(solver.run(), std::runtime_error);
+  EXPECT_NEAR(latest(messages(fabric, profile, launches)), latest(chunks), 1e-12);
 }
 
 TEST(MessageLevel, MessagesTakeTheirPlansTime) {
   const Fabric fabric(nvswitch_cluster({.nodes = 2}), 16);
   const NetworkProfile profile = for_generation(shipped_profile("nccl-ib"), "ampere");
-  FlowSolver& solver = simgrid_solver();
-  solver.reset(effective_capacities(fabric, profile));
-  MessageLevel level(solver, fabric, effective_capacities(fabric, profile));
-  double end = -1;
-  level.start_message(profile, 1, 9, Bytes(10'000'000), [&] { end = solver.now(); });
-  solver.run();
+  const ClusterPlatform platform(fabric);
+  const ChunkPlan plan = plan_message_chunks(platform, profile, 1, 9, Bytes(10'000'000));
+  const double end = simulate_chunks(platform, profile, {&plan, 1})[0];
   const PairGeometry pair(fabric, 1, 9);
   EXPECT_NEAR(end, plan_p2p(pair, profile, Bytes(10'000'000)).uncontended.value(), 1e-12);
 }
@@ -73,15 +138,16 @@ TEST(MessageLevel, SoftwareThatGetsLessOutOfALinkIsHeldBack) {
   const NetworkProfile good = with_hops(0, 0);
   NetworkProfile poor = good;
   poor.inter_efficiency = 0.4;
-  FlowSolver& solver = simgrid_solver();
+  MessageSolver& solver = simgrid_message_solver();
   solver.reset(effective_capacities(fabric, good));
-  MessageLevel level(solver, fabric, effective_capacities(fabric, good));
-  const GroupGeometry first(fabric, gpus(2, 8)), second(fabric, gpus(2, 8, 1));
+  const ClusterPlatform platform(fabric);
+  MessageNetwork network(solver, platform, effective_capacities(fabric, good));
+  const Bytes size(250'000'000);
+  const ChunkPlan first = chunks_of(platform, good, {.ranks = gpus(2, 8), .size = size});
+  const ChunkPlan second = chunks_of(platform, poor, {.ranks = gpus(2, 8, 1), .size = size});
   double good_end = -1, poor_end = -1;
-  level.start(good, first, CollectiveKind::kAllReduce, Bytes(250'000'000),
-              [&] { good_end = solver.now(); });
-  level.start(poor, second, CollectiveKind::kAllReduce, Bytes(250'000'000),
-              [&] { poor_end = solver.now(); });
+  network.start(first, good, 0, [&] { good_end = solver.now(); });
+  network.start(second, poor, 0, [&] { poor_end = solver.now(); });
   solver.run();
   EXPECT_NEAR(good_end, 0.010, 1e-9);  // 2 (n-1)/n S = 250 MB
   EXPECT_NEAR(poor_end, 0.025, 1e-9);
