@@ -66,7 +66,7 @@ def random_fabric(draws: random.Random, kind: str, nodes: int, nics: int) -> Jso
     if kind in ("rail_optimized", "fat_tree", "dragonfly_plus"):
         fabric |= {"nodes_per_leaf": per_leaf, "uplinks": draws.choice([2, 4]),
                    "oversubscription": draws.choice([1, 2, 4])}
-        if draws.random() < 0.3:
+        if draws.random() < 0.3 and nodes > 1:
             fabric["faults"] = [{**draws.choice([{"leaf": 0, "uplinks": 1}, {"spine": 0}]),
                                  "speed": draws.choice([0, 0.5])}]
     if kind in ("rail_optimized", "fat_tree"):
@@ -85,7 +85,7 @@ def random_fabric(draws: random.Random, kind: str, nodes: int, nics: int) -> Jso
                    "links": [{"a": f"s{i}", "b": f"s{(i + 1) % 4}", "bandwidth": rate()} for i in range(4)],
                    "nics": [{"node": node, "nic": nic, "switch": f"s{4 * node // nodes}"}
                             for node in range(nodes) for nic in range(nics)]}
-    if "faults" not in fabric and draws.random() < 0.15:
+    if "faults" not in fabric and draws.random() < 0.15 and nodes > 1:
         fabric["faults"] = [{"node": 0, "nic": 0, "speed": draws.choice([0, 0.5]) if nics > 1 else 0.5}]
     return fabric
 
@@ -118,9 +118,8 @@ def random_scenario(seed: int) -> Json:
                       "network_profile": "nccl-ib", "num_nodes": nodes, "node": node}
     # Rail-only fabrics and graphs have no gateway to a WAN.
     if kind not in ("rail_only", "graph") and draws.random() < 0.25:
-        topology["data_centers"] = [
-            {"name": name, "num_nodes": nodes // 2, "fabric": random_fabric(draws, kind, nodes // 2, node["nics"])}
-            for name in ("east", "west")]
+        site = {"num_nodes": nodes // 2, "fabric": random_fabric(draws, kind, nodes // 2, node["nics"])}
+        topology["data_centers"] = [{"name": name, **site} for name in ("east", "west")]
         topology["wan"] = [{"a": "east", "b": "west", "bandwidth": draws.choice(["200 Gb/s", "1600 Gb/s"]),
                             "latency": draws.choice(["50 us", "500 us", "5 ms"])}]
     else:
