@@ -12,7 +12,7 @@ Simulation simulate_message_seeds(Topology topology, std::int64_t gpus, const Jo
   std::vector<Simulation> simulations;
   std::vector<std::pair<Seconds, int>> times;
   SimulateOptions seeded = options;
-  int seeds = num_message_seeds(kMaxChunks);
+  int seeds = num_message_seeds(kMaxSimulatedChunks);
   for (int seed = 0; seed < seeds; ++seed) {
     topology.route_draw = seeded.hash_seed = static_cast<std::uint32_t>(seed);
     if (options.progress)

@@ -15,7 +15,7 @@ namespace stepcast {
 class JobMessages {
  public:
   /// Plans all transfers of the step. Keeps references to the job and the costs. Throws
-  /// Error(kUnsupported) as soon as the chunks exceed kMaxChunks.
+  /// Error(kUnsupported) as soon as the chunks exceed kMaxSimulatedChunks.
   JobMessages(const PreparedJob& job, const JobCosts& costs, const ChannelPlans& plans);
 
   /// Returns the bytes per second of the platform's links.

@@ -26,11 +26,12 @@ constexpr double kSameTime = 1 + 1e-6;
 /// The seconds that links need for the bytes of some connections, at their nominal capacities.
 class LinkTimes {
  public:
-  explicit LinkTimes(const ClusterPlatform& platform, std::span<const Connection> connections = {})
+  explicit LinkTimes(const ClusterPlatform& platform,
+                     std::span<const ChunkConnection> connections = {})
       : links_(platform.links()) {
-    for (const Connection& connection : connections) add(connection);
+    for (const ChunkConnection& connection : connections) add(connection);
   }
-  void add(const Connection& connection) {
+  void add(const ChunkConnection& connection) {
     for (const CableRoute& route : connection.routes)
       for (const LinkId link : route.links) {
         double& most = is_inter_node(links_[link].kind) ? inter_ : intra_;
@@ -46,7 +47,7 @@ class LinkTimes {
     return std::max(intra_ / profile.intra_efficiency, inter_ / profile.inter_efficiency);
   }
   /// Returns that time among the links of one connection.
-  double busiest(const NetworkProfile& profile, const Connection& connection) const {
+  double busiest(const NetworkProfile& profile, const ChunkConnection& connection) const {
     double most = 0;
     for (const CableRoute& route : connection.routes)
       for (const LinkId link : route.links)
@@ -81,7 +82,7 @@ Connections best_routed(const ClusterPlatform& platform, int channels, Add add) 
   return best;
 }
 
-void set_window(Connection& connection, double rate) {
+void set_window(ChunkConnection& connection, double rate) {
   if (connection.leaves_node && std::isfinite(rate)) connection.window_rate = rate;
 }
 
@@ -152,7 +153,7 @@ class ChunkPlanner {
 
   /// Each connection has the buffers of `channels` NCCL channels as its window.
   void set_hops_and_windows(const Hops& hops, double channels) {
-    for (Connection& connection : plan_.connections) {
+    for (ChunkConnection& connection : plan_.connections) {
       connection.hop = connection.leaves_node ? hops.inter : hops.intra;
       set_window(connection,
                  channels * connection_rate(profile_, protocol_, Seconds(connection.flight)));
@@ -168,11 +169,11 @@ class ChunkPlanner {
     const double stretch = seconds / times_->busiest(profile_);
     if (!(stretch > kSameTime) || std::isinf(stretch)) return;
     std::map<std::uint32_t, double> busiest;
-    for (const Connection& connection : plan_.connections) {
+    for (const ChunkConnection& connection : plan_.connections) {
       double& most = busiest[connection.pipeline];
       most = std::max(most, times_->busiest(profile_, connection));
     }
-    for (Connection& connection : plan_.connections)
+    for (ChunkConnection& connection : plan_.connections)
       if (connection.bytes > 0)
         connection.rate_bound = connection.bytes / (stretch * busiest[connection.pipeline]);
   }
@@ -188,7 +189,7 @@ class ChunkPlanner {
   /// which is `seconds` - `transfer`, determines c, up to `most`.
   void divide_pipeline(double seconds, double transfer, double most) {
     std::vector<double> hops_before;
-    for (const Connection& connection : plan_.connections) {
+    for (const ChunkConnection& connection : plan_.connections) {
       double hops = 0;
       for (const std::uint32_t input : connection.inputs)
         hops = std::max(hops, hops_before[input] + 1);
@@ -291,7 +292,7 @@ class ChunkPlanner {
     // A rank prepares one message after the other, and has buffers for one batch of peers.
     const double buffers = std::min<double>(rounds, kPeersPerBatch) / (in_rounds ? 1 : rounds);
     std::map<std::uint32_t, double> prepared;
-    for (Connection& connection : plan_.connections) {
+    for (ChunkConnection& connection : plan_.connections) {
       connection.setup = connection.leaves_node ? hops.inter : hops.intra;
       set_window(connection,
                  buffers * channels * message_channel_rate(profile_, Seconds(connection.flight)));
@@ -313,7 +314,7 @@ class ChunkPlanner {
     plan_.latency = costs.base.value();
     set_hops_and_windows(ring_hops(group_, profile_, protocol_, bytes_ / schedule.chunks),
                          kChannelsOfRail);
-    for (Connection& connection : plan_.connections) {
+    for (ChunkConnection& connection : plan_.connections) {
       const LinkTimes alone(platform_, {&connection, 1});
       const double seconds = std::max(alone.intra() / profile_.intra_efficiency,
                                       alone.inter() / inter_efficiency_of(group_, profile_));
@@ -337,9 +338,9 @@ class ChunkPlanner {
 }  // namespace
 
 void require_few_chunks(std::uint64_t chunks, std::string_view fix) {
-  if (chunks <= kMaxChunks) return;
+  if (chunks <= kMaxSimulatedChunks) return;
   throw Error(ErrorKind::kUnsupported, "--fidelity message supports at most " +
-                                           std::to_string(kMaxChunks / 1'000'000) +
+                                           std::to_string(kMaxSimulatedChunks / 1'000'000) +
                                            " million chunks, and this simulation has more; " +
                                            std::string(fix) + ", or use the default fidelity");
 }
@@ -351,7 +352,7 @@ int num_message_seeds(std::uint64_t chunks) {
 
 std::uint64_t ChunkPlan::num_chunks() const {
   std::uint64_t routes = 0;
-  for (const Connection& connection : connections) routes += connection.routes.size();
+  for (const ChunkConnection& connection : connections) routes += connection.routes.size();
   return routes * chunks;
 }
 
@@ -360,10 +361,10 @@ ChunkPlan plan_chunks(const ClusterPlatform& platform, const NetworkProfile& pro
                       const CollectiveChoice& choice, const FlowPlan& chosen) {
   if (group.servers() && kind == CollectiveKind::kAllReduce) {
     // The traffic of parameter servers remains the flow model's single transfer.
-    Connection all{.from = group.rail(0, 0),
-                   .to = group.rail(0, 0),
-                   .bytes = chosen.bytes,
-                   .rate_bound = chosen.rate_bound};
+    ChunkConnection all{.from = group.rail(0, 0),
+                        .to = group.rail(0, 0),
+                        .bytes = chosen.bytes,
+                        .rate_bound = chosen.rate_bound};
     append_path(chosen.links, all.routes.emplace_back().links);
     return {.latency = chosen.latency.value(), .connections = {std::move(all)}};
   }
@@ -388,7 +389,7 @@ ChunkPlan plan_message_chunks(const ClusterPlatform& platform, const NetworkProf
       PairGeometry(platform.fabric(), from, to)
           .with_bandwidth(bytes_per_second(bytes, std::max(times.intra(), times.inter())));
   const FlowPlan software = plan_p2p(pair, profile, size, channels);
-  Connection& connection = plan.connections.front();
+  ChunkConnection& connection = plan.connections.front();
   connection.setup = software.latency.value();
   connection.rate_bound = software.rate_bound;
   set_window(connection, count * message_channel_rate(profile, Seconds(connection.flight)));

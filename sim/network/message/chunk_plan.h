@@ -15,8 +15,9 @@
 namespace stepcast {
 
 /// The limit for one simulated step, or one sweep of `stepcast collective`.
-inline constexpr std::uint64_t kMaxChunks = 30'000'000;
-/// Throws Error(kUnsupported) if `chunks` exceeds kMaxChunks. `fix` is the advice in the message.
+inline constexpr std::uint64_t kMaxSimulatedChunks = 30'000'000;
+/// Throws Error(kUnsupported) if `chunks` exceeds kMaxSimulatedChunks. `fix` is the advice in the
+/// message.
 void require_few_chunks(std::uint64_t chunks, std::string_view fix);
 /// Returns the number of ECMP seeds to simulate if one takes `chunks`: odd, from 3 to 21.
 int num_message_seeds(std::uint64_t chunks);

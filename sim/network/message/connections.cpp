@@ -14,7 +14,7 @@ constexpr std::uint64_t kRingPort = 1, kFirstTreePort = 2;
 
 }  // namespace
 
-std::uint32_t ConnectionBuilder::add(Connection connection, std::span<const LinkId> path,
+std::uint32_t ConnectionBuilder::add(ChunkConnection connection, std::span<const LinkId> path,
                                      std::uint64_t port) {
   connection.leaves_node = std::ranges::any_of(
       path, [&](LinkId link) { return routing_.links()[link].kind == LinkKind::kNicUp; });
@@ -25,7 +25,7 @@ std::uint32_t ConnectionBuilder::add(Connection connection, std::span<const Link
 }
 
 std::uint32_t ConnectionBuilder::add_on_channel(const GroupGeometry& group, int channel,
-                                                Connection connection, std::uint64_t port) {
+                                                ChunkConnection connection, std::uint64_t port) {
   std::vector<LinkId> path;
   group.route_over(routing_, channel, connection.from, connection.to, false, path);
   connection.pipeline = static_cast<std::uint32_t>(channel);
@@ -50,7 +50,7 @@ void ConnectionBuilder::add_rings(const GroupGeometry& group, CollectiveKind kin
     if (kind == CollectiveKind::kReduce) std::rotate(ring.begin(), ring.begin() + 1, ring.end());
     const auto first = static_cast<std::uint32_t>(connections_.size());
     for (std::uint32_t i = 0; i < (is_chain ? ranks - 1 : ranks); ++i) {
-      Connection hop{.from = ring[i], .to = ring[(i + 1) % ranks], .bytes = bytes};
+      ChunkConnection hop{.from = ring[i], .to = ring[(i + 1) % ranks], .bytes = bytes};
       if (i > 0 || !is_chain) hop.inputs = {first + (i + ranks - 1) % ranks};
       add_on_channel(group, channel, std::move(hop), kRingPort);
     }
@@ -140,7 +140,7 @@ void ConnectionBuilder::add_nvls(const GroupGeometry& group, double size) {
   }
   for (std::uint32_t i = 0; i < count; ++i)
     add_at_switch(nodes[i], nodes[i], false, size, written[i]);
-  for (Connection& connection : connections_) connection.pipeline = 0;
+  for (ChunkConnection& connection : connections_) connection.pipeline = 0;
 }
 
 void ConnectionBuilder::add_schedule(const GroupGeometry& group, const CollectiveSchedule& schedule,
@@ -151,7 +151,7 @@ void ConnectionBuilder::add_schedule(const GroupGeometry& group, const Collectiv
   std::map<Key, std::optional<std::uint32_t>> latest;  // by rank and lane
   for (std::uint32_t id = 0; id < schedule.transfers.size(); ++id) {
     const Transfer& transfer = schedule.transfers[id];
-    Connection connection{
+    ChunkConnection connection{
         .from = gpus[transfer.from],
         .to = gpus[transfer.to],
         .bytes = static_cast<double>(chunk_size(schedule, size, transfer.chunk).value()),

@@ -14,7 +14,7 @@
 namespace stepcast {
 
 /// Sends its bytes in equal chunks, one chunk at a time. Times are in seconds.
-struct Connection {
+struct ChunkConnection {
   std::uint32_t from = 0, to = 0;  ///< hosts of the platform
   bool leaves_node = false;
   std::vector<CableRoute> routes = {};
@@ -33,7 +33,7 @@ struct Connection {
   double rate_bound = 0;   ///< bytes per second; 0: none
   double window_rate = 0;  ///< the window's bytes divided by the round-trip time; 0: no window
 };
-using Connections = std::vector<Connection>;
+using Connections = std::vector<ChunkConnection>;
 
 /// Builds the connections of one operation. Except in a closed ring, inputs precede their readers.
 class ConnectionBuilder {
@@ -56,8 +56,9 @@ class ConnectionBuilder {
  private:
   using Ids = std::vector<std::uint32_t>;
 
-  std::uint32_t add(Connection connection, std::span<const LinkId> path, std::uint64_t port = 0);
-  std::uint32_t add_on_channel(const GroupGeometry& group, int channel, Connection connection,
+  std::uint32_t add(ChunkConnection connection, std::span<const LinkId> path,
+                    std::uint64_t port = 0);
+  std::uint32_t add_on_channel(const GroupGeometry& group, int channel, ChunkConnection connection,
                                std::uint64_t port);
   std::vector<Ids> add_tree(const GroupGeometry& group, int channel, std::uint32_t tree,
                             const Ids& gpus, const Ids& parents, double bytes,

@@ -42,7 +42,7 @@ class MessageNetwork::Operation {
   };
 
   void send_if_ready(std::uint32_t id) {
-    const Connection& connection = plan_.connections[id];
+    const ChunkConnection& connection = plan_.connections[id];
     State& state = states_[id];
     if (state.active_routes > 0 || state.sent == plan_.chunks) return;
     if (connection.after && states_[*connection.after].sent < plan_.chunks) return;
@@ -58,7 +58,7 @@ class MessageNetwork::Operation {
   }
 
   void send(std::uint32_t id) {
-    const Connection& connection = plan_.connections[id];
+    const ChunkConnection& connection = plan_.connections[id];
     State& state = states_[id];
     state.start = solver_.now();
     const double bytes = connection.bytes / plan_.chunks;
@@ -94,7 +94,7 @@ class MessageNetwork::Operation {
 
   /// Every communication ends here.
   void end_chunk(std::uint32_t id, std::uint32_t route) {
-    const Connection& connection = plan_.connections[id];
+    const ChunkConnection& connection = plan_.connections[id];
     State& state = states_[id];
     if (network_.observer_)
       network_.observer_({.from = connection.from,
