@@ -289,17 +289,23 @@ std::optional<JsonValue> Fields::required_child(std::string_view key, std::strin
   return find(key, expected);
 }
 
-void Fields::finish() {
+void Fields::finish() { finish(nullptr); }
+
+void Fields::finish(const std::function<std::string(const std::string&)>& advice) {
+  bool has_listed_keys = false;
   std::size_t unknown = 0;
   for (const std::string& key : value_.keys()) {
     if (std::find(asked_.begin(), asked_.end(), key) != asked_.end()) continue;
     if (std::ranges::find(kAlwaysAllowed, key) != std::end(kAlwaysAllowed)) continue;
     if (++unknown > kShownUnknownKeys) continue;
-    const std::optional<std::string> nearest = nearest_name(key, asked_);
-    add(key,
-        nearest ? ": unknown key, did you mean \"" + *nearest + "\"?"
-                : ": unknown key; known here: " + joined(asked_),
-        false, problem_code::kUnknownKey);
+    std::string message = ": unknown key";
+    if (const std::string fix = advice ? advice(key) : ""; !fix.empty())
+      message += "; " + fix;
+    else if (const auto nearest = nearest_name(key, asked_))
+      message += ", did you mean \"" + *nearest + "\"?";
+    else if (!std::exchange(has_listed_keys, true))
+      message += "; known here: " + joined(asked_);
+    add(key, std::move(message), false, problem_code::kUnknownKey);
   }
   if (unknown > kShownUnknownKeys)
     problems_.add(

@@ -12,6 +12,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <span>
 #include <string>
@@ -98,6 +99,8 @@ class Fields {
   /// Keys that were never asked for become problems, with a suggestion. "$schema" and "comment" are
   /// always allowed.
   void finish();
+  /// Like finish(), but suggests what `advice` returns for an unknown key, unless that is empty.
+  void finish(const std::function<std::string(const std::string& key)>& advice);
 
   const JsonValue& value() const { return value_; }
   Problems& problems() const { return problems_; }

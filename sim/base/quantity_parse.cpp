@@ -120,7 +120,7 @@ struct Traits<Seconds> {
 template <>
 struct Traits<BytesPerSec> {
   static constexpr Dimension kDimension = kByteRate;
-  static constexpr std::string_view kExample = "a bandwidth such as \"900 GB/s\" or \"400 Gb/s\"";
+  static constexpr std::string_view kExample = "a bandwidth such as \"450 GB/s\" or \"400 Gb/s\"";
 };
 template <>
 struct Traits<Flops> {

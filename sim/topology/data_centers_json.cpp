@@ -1,5 +1,6 @@
 // The keys data_centers and wan of a topology.
 #include <algorithm>
+#include <set>
 
 #include "sim/topology/topology_json.h"
 
@@ -8,22 +9,23 @@ namespace {
 
 /// Returns the groups of the `count` nodes from node `first` on. The last group fills up a range
 /// that the topology is too small for, which is reported elsewhere.
-std::vector<NodeGroup> nodes_from(const Topology& topology, std::int64_t first,
+std::vector<NodeGroup> nodes_from(std::span<const NodeGroup> all, std::int64_t first,
                                   std::int64_t count) {
   std::vector<NodeGroup> groups;
-  for (NodeGroup& group : topology.all_groups()) {
+  for (NodeGroup group : all) {
     const std::int64_t skipped = std::min(first, group.num_nodes);
     first -= skipped;
     group.num_nodes = std::min(count, group.num_nodes - skipped);
     count -= group.num_nodes;
     groups.push_back(std::move(group));
   }
-  groups.back().num_nodes += count;
+  if (!groups.empty()) groups.back().num_nodes += count;
   return groups;
 }
 
 /// `topology` has the data centers before this one.
-DataCenter read_data_center(const JsonValue& value, Problems& problems, const Topology& topology) {
+DataCenter read_data_center(const JsonValue& value, Problems& problems, const Topology& topology,
+                            std::span<const NodeGroup> groups) {
   const Faultless faultless(problems);
   Fields fields(value, problems);
   DataCenter center{.name = fields.text("name"),
@@ -34,7 +36,7 @@ DataCenter read_data_center(const JsonValue& value, Problems& problems, const To
   if (const auto fabric = fields.required_child("fabric"))
     center.fabric =
         read_fabric(*fabric, problems, topology,
-                    nodes_from(topology, first, std::max<std::int64_t>(1, center.num_nodes)));
+                    nodes_from(groups, first, std::max<std::int64_t>(1, center.num_nodes)));
   if (faultless && first > 0 && center.fabric.planes != topology.data_centers.front().fabric.planes)
     fields.reject("fabric", "has planes = " + std::to_string(center.fabric.planes) +
                                 ", unlike the first data center, which is not supported; give all "
@@ -110,15 +112,19 @@ std::optional<JsonValue> read_list(Fields& fields, std::string_view key, std::si
 
 }  // namespace
 
-void read_data_centers(Fields& fields, Problems& problems, Topology& topology) {
+void read_data_centers(Fields& fields, Problems& problems, Topology& topology,
+                       std::span<const NodeGroup> groups) {
   constexpr std::size_t kMost = 64;
   const Faultless faultless(problems);
   const auto list = read_list(fields, "data_centers", kMost, problems);
   if (list)
     for (const JsonValue& element : list->elements())
-      topology.data_centers.push_back(read_data_center(element, problems, topology));
-  if (faultless) check_data_centers(*list, topology, problems);
-  if (!faultless || topology.data_centers.size() == 1) return void(fields.child("wan"));
+      topology.data_centers.push_back(read_data_center(element, problems, topology, groups));
+  if (faultless && !groups.empty()) check_data_centers(*list, topology, problems);
+  std::set<std::string> names;
+  for (const DataCenter& center : topology.data_centers) names.insert(center.name);
+  const bool has_bad_name = names.contains("") || names.size() < topology.data_centers.size();
+  if (names.size() < 2 || (!faultless && has_bad_name)) return void(fields.child("wan"));
   const auto wan = read_list(fields, "wan", kMost * kMost, problems);
   if (!wan) return;
   for (const JsonValue& element : wan->elements())

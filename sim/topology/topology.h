@@ -81,7 +81,8 @@ struct Node {
   /// sqrt(r x this). 0: it fills all. Of the network profile (with_host_software()), not in the
   /// file.
   BytesPerSec filled_line_rate{};
-  Watts host_power{};    ///< CPUs, fans, NICs, under load
+  Watts host_power{};                  ///< CPUs, fans, NICs, under load
+  bool is_host_power_assumed = false;  ///< The file omits host_power.
   double cpu_speed = 1;  ///< rate at which its CPU issues kernels, relative to an x86 server's
   // Of the host; 0: not said, and nothing can lie there.
   BytesPerSec host_link{};              ///< to the memory of each GPU, all at once, per direction

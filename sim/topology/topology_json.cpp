@@ -6,6 +6,7 @@
 #include <optional>
 #include <utility>
 
+#include "sim/base/messages/problem_codes.h"
 #include "sim/base/plain_text.h"
 #include "sim/topology/faults.h"
 #include "sim/topology/parts/catalog.h"
@@ -20,6 +21,55 @@ constexpr BytesPerSec kFastestLink{1e15};
 constexpr Seconds kLongestLatency{10};  // to the moon and back takes a quarter of it
 // In one NVLink domain; grids of chips may be larger.
 constexpr std::int64_t kMostGpusOfSwitch = 1024;
+
+constexpr const char* kMinimalTopology =
+    R"({"name": "pod", "device": "H100-SXM-80GB", "num_nodes": 64, "node": {"gpus": 8, )"
+    R"("intra": "nvswitch", "intra_bandwidth": "450 GB/s", "nics": 8, "nic_bandwidth": "400 Gb/s"}, )"
+    R"("fabric": {"kind": "fat_tree"}, "network_profile": "nccl-ib"})";
+
+/// The keys of a node that only some values of `intra` have.
+constexpr std::string_view kNodeShapeKeys =
+    "mesh gpus_per_pcie_switch sockets socket_bandwidth nvlink_bandwidth peer_to_peer dims wrap "
+    "board link_latency";
+
+/// Keys that users write in the wrong object or under another name, and the fields to use. A path
+/// that ends with a dot is completed by the key.
+constexpr std::pair<std::string_view, std::string_view> kMisplacedKeys[] = {
+    {"gpu gpu_type accelerator", "device"},
+    {"nodes servers hosts node_count", "num_nodes"},
+    {"gpus_per_node", "node.gpus"},
+    {"num_gpus", "num_nodes and node.gpus"},
+    {"nvlink nvswitch nvlink_bandwidth", "node.intra and node.intra_bandwidth (per direction)"},
+    {"nics_per_node num_nics", "node.nics"},
+    {"nic nic_speed bandwidth", "node.nics and node.nic_bandwidth"},
+    {"gpus intra intra_bandwidth nics nic_bandwidth dead_nics nics_per_slot slot_bandwidth "
+     "host_power cpu_speed host_link host_memory host_memory_bandwidth",
+     "node."},
+    {kNodeShapeKeys, "node."},
+    {"network interconnect", "fabric and network_profile"},
+    {"kind oversubscription nodes_per_leaf nics_per_leaf leaves_per_pod rails planes spines "
+     "uplinks "
+     "routing queue_pairs faults",
+     "fabric."},
+    {"tiers levels", "fabric.leaves_per_pod for three levels; the default is two"},
+    {"switch spine_switch switch_ports switch_price switch_power cables", "network_hardware."},
+    {"radix ports", "network_hardware.switch_ports"},
+    {"latency nic_latency", "the network profile: --set topology.network_profile.nic_latency=2us"},
+    {"sites", R"(data_centers, a list of {"name", "num_nodes", "fabric"})"},
+};
+
+/// Reports the unknown keys of the object `section` ("node.", "fabric.", or "" for the top level),
+/// and where they belong.
+void finish_section(Fields& fields, std::string_view section) {
+  fields.finish([&](const std::string& key) -> std::string {
+    for (const auto& [keys, path] : kMisplacedKeys)
+      if (path != section && is_listed(key, keys))
+        return "use " + std::string(path) + (path.ends_with('.') ? key : "");
+    for (const FieldDescription& field : describe(topology_fields()))
+      if (!section.empty() && field.spec->key == key) return "move it to the topology's top level";
+    return "";
+  });
+}
 
 /// Each GPU belongs to one NIC, and each NIC to equally many GPUs unless some are dead. More NICs
 /// than half of the GPUs can only be what is left of one for each.
@@ -52,7 +102,10 @@ void read_slots(Fields& fields, Problems& problems, Node& node) {
   node.nics_per_slot = fields.integer("nics_per_slot", {.min = 1, .max = kMostGpusPerNode}, 1);
 }
 
-Node read_node(JsonValue value, Problems& problems) {
+/// `gpu_power` is the power limit of a GPU, divided by the ranks that share it.
+Node read_node(JsonValue value, Problems& problems, Watts gpu_power) {
+  // The hosts of dgx-h100 and l40s-8 draw 0.59 and 0.43 of their GPUs' power limit.
+  constexpr double kHostShare = 0.5;
   const Faultless faultless(problems);
   Fields fields(std::move(value), problems);
   Node node;
@@ -63,7 +116,9 @@ Node read_node(JsonValue value, Problems& problems) {
   if (node.nics > 0 || fields.has("nic_bandwidth"))
     node.nic_bandwidth = read_rate(fields, "nic_bandwidth", problems);
   read_slots(fields, problems, node);
-  node.host_power = fields.quantity<Watts>("host_power", true);
+  node.host_power = fields.quantity<Watts>(
+      "host_power", gpu_power * (kHostShare * static_cast<double>(node.gpus)), true);
+  node.is_host_power_assumed = !fields.has("host_power");
   node.cpu_speed = fields.number("cpu_speed", {.min = 0.05, .max = 20}, node.cpu_speed);
   node.host_link = fields.quantity<BytesPerSec>("host_link", node.host_link);
   node.host_memory = fields.quantity<Bytes>("host_memory", node.host_memory);
@@ -73,13 +128,18 @@ Node read_node(JsonValue value, Problems& problems) {
   const Faultless shape_known(problems);
   const NodeShape& shape = node_shapes()[fields.choice("intra", names_of(node_shapes()))];
   node.intra = shape.kind;
-  if (!gpus_known || !shape_known) return node;  // the other keys can't be judged
+  if (!gpus_known || !shape_known) {
+    for (const std::string& key : fields.value().keys())
+      if (is_listed(key, kNodeShapeKeys)) fields.child(key);  // Its value cannot be checked.
+    finish_section(fields, "node.");
+    return node;
+  }
   const bool is_grid = node.intra == IntraNode::kTorus || node.intra == IntraNode::kHammingMesh;
   if (!is_grid && node.gpus > kMostGpusOfSwitch)
     fields.reject("gpus", "= " + std::to_string(node.gpus) + " must be at most " +
                               std::to_string(kMostGpusOfSwitch) + " in a node that is not a grid");
   shape.read(fields, problems, node);
-  fields.finish();
+  finish_section(fields, "node.");
   return node;
 }
 
@@ -128,7 +188,9 @@ NodeGroup read_group(const JsonValue& value, const Topology& topology, Problems&
       .device = topology.device,
       .device_profile = name_of_profile(fields, "device_profile", topology.device_profile)};
   if (fields.has("device")) group.device = read_named_device(fields, problems, find_device);
-  if (const auto node = fields.required_child("node")) group.node = read_node(*node, problems);
+  if (const auto node = fields.required_child("node"))
+    group.node = read_node(*node, problems,
+                           group.device.power_limit / static_cast<double>(topology.ranks_per_gpu));
   if (fields.has("price_per_gpu_hour"))
     group.price_per_gpu_hour = fields.quantity<DollarsPerHour>("price_per_gpu_hour", true);
   fields.finish();
@@ -156,7 +218,9 @@ void read_nodes(Fields& fields, Problems& problems, Topology& topology,
     return read_groups(*groups, topology, problems, find_device);
   }
   topology.num_nodes = fields.integer("num_nodes", {.min = 1, .max = kMostNodes});
-  if (const auto node = fields.required_child("node")) topology.node = read_node(*node, problems);
+  if (const auto node = fields.required_child("node"))
+    topology.node = read_node(
+        *node, problems, topology.device.power_limit / static_cast<double>(topology.ranks_per_gpu));
 }
 
 void check_size(Fields& fields, const Topology& topology) {
@@ -179,17 +243,22 @@ void check_size(Fields& fields, const Topology& topology) {
                   found + " leaves the nodes disconnected; give them NICs or set num_nodes to 1");
 }
 
-/// What joins the nodes.
-void read_fabrics(Fields& fields, Problems& problems, Topology& topology) {
+/// Reads the networks between the nodes. `groups` is empty if the nodes are invalid.
+void read_fabrics(Fields& fields, Problems& problems, Topology& topology,
+                  std::span<const NodeGroup> groups) {
   topology.fabric.kind = FabricKind::kSingleSwitch;
-  if (fields.has("data_centers")) {
+  if (fields.child("data_centers")) {
     if (fields.has("fabric")) fields.reject("fabric", "cannot be combined with data_centers");
     fields.child("fabric");
-    return read_data_centers(fields, problems, topology);
+    return read_data_centers(fields, problems, topology, groups);
   }
+  if (fields.child("wan"))
+    fields.reject("wan",
+                  R"(needs data_centers, and lists the links between their names: )"
+                  R"([{"a": "east", "b": "west", "bandwidth": "800 Gb/s", "latency": "5 ms"}])");
   const auto fabric =
       topology.num_nodes == 1 ? fields.child("fabric") : fields.required_child("fabric");
-  if (fabric) topology.fabric = read_fabric(*fabric, problems, topology, topology.all_groups());
+  if (fabric) topology.fabric = read_fabric(*fabric, problems, topology, groups);
 }
 
 /// After the nodes, whose places they share.
@@ -207,13 +276,10 @@ void read_size(Fields& fields, Problems& problems, Topology& topology,
                const FindDevice& find_device) {
   const Faultless faultless(problems);
   read_nodes(fields, problems, topology, find_device);
-  if (!faultless) {  // the rest can't be judged
-    for (const std::string_view key : {"fabric", "data_centers", "wan"}) fields.child(key);
-    return;
-  }
+  if (!faultless) return read_fabrics(fields, problems, topology, {});
   check_size(fields, topology);
   check_sharing(fields, topology);
-  read_fabrics(fields, problems, topology);
+  read_fabrics(fields, problems, topology, topology.all_groups());
 }
 
 /// Checks the sizes that sim/scenario/box_sizes.h derives topologies for.
@@ -313,15 +379,24 @@ FabricSpec read_fabric(JsonValue value, Problems& problems, const Topology& topo
   const Faultless faultless(problems);
   Fields fields(std::move(value), problems);
   FabricSpec fabric;
+  if (const auto kind = fields.value().member("kind");
+      kind && is_listed(kind->as_string().value_or("?"), "torus hamming_mesh")) {
+    fields.reject("kind", "= " + kind->excerpt() +
+                              " joins GPUs, not NICs; describe the grid as one node, "
+                              "with node.intra = " +
+                              kind->excerpt() + ", node.dims, and their product in node.gpus");
+    return fabric;
+  }
   const FabricShape& shape = fabric_shapes()[fields.choice("kind", names_of(fabric_shapes()))];
   fabric.kind = shape.kind;
   if (!faultless) return fabric;
   shape.read(fields, problems, fabric);
-  if (faultless) complete_fabric(fields, topology, fabric);
-  if (const auto faults = fields.child("faults"); faults && faultless)
+  const auto can_check = [&] { return faultless && !groups.empty(); };
+  if (can_check()) complete_fabric(fields, topology, fabric);
+  if (const auto faults = fields.child("faults"); faults && can_check())
     read_faults(*faults, groups, problems, fabric);
-  fields.finish();
-  if (faultless && shape.check) shape.check(fields.value(), groups, fabric, problems);
+  finish_section(fields, "fabric.");
+  if (can_check() && shape.check) shape.check(fields.value(), groups, fabric, problems);
   return fabric;
 }
 
@@ -349,6 +424,7 @@ Seconds read_latency(Fields& fields, std::string_view key) {
 Topology read_topology(JsonValue value, Problems& problems,
                        const std::function<JsonDocument(const std::string&)>& find_device) {
   Fields fields(std::move(value), problems);
+  const std::size_t earlier = problems.all().size();
   Topology topology;
   read_fields(topology_fields(), fields, problems, topology);
   if (has_control_characters(topology.description))
@@ -373,7 +449,12 @@ Topology read_topology(JsonValue value, Problems& problems,
   if (priced > 0 && problems.empty())
     topology.price_per_gpu_hour = mean_rent(topology, topology.num_gpus());
   read_price_facts(fields, topology);
-  fields.finish();
+  finish_section(fields, "");
+  // Several errors, among them a missing field, suggest that the author does not know the format.
+  if (const auto own = std::span(problems.all()).subspan(earlier);
+      own.size() > 1 && std::ranges::count(own, problem_code::kMissing, &Problem::code) > 0)
+    problems.add({.file = fields.value().problem("").file,
+                  .message = std::string("a minimal valid topology: ") + kMinimalTopology});
   return topology;
 }
 

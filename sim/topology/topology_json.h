@@ -32,7 +32,7 @@ class Faultless {
 };
 
 /// Reads a fabric for the nodes `groups` of a topology whose nodes, network profile and hardware
-/// are read.
+/// are read. If the nodes are invalid, `groups` is empty, and the rules that need them are skipped.
 FabricSpec read_fabric(JsonValue value, Problems& problems, const Topology& topology,
                        std::span<const NodeGroup> groups);
 
@@ -40,8 +40,9 @@ FabricSpec read_fabric(JsonValue value, Problems& problems, const Topology& topo
 /// number of its uplinks.
 void complete_fabric(Fields& fields, const Topology& topology, FabricSpec& fabric);
 
-/// `data_centers` and `wan`, into a topology whose nodes are read.
-void read_data_centers(Fields& fields, Problems& problems, Topology& topology);
+/// `data_centers` and `wan`, into a topology whose nodes are read. `groups` is as in read_fabric().
+void read_data_centers(Fields& fields, Problems& problems, Topology& topology,
+                       std::span<const NodeGroup> groups);
 
 /// Returns the top-level fields of a topology file.
 FieldTable<Topology> topology_fields();

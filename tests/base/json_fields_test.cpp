@@ -108,7 +108,7 @@ TEST(Fields, WrongTypesNameTheValueAndTheRule) {
             "a.json:5:1: e = [...] must be text in double quotes\n"
             "a.json:6:1: f = {} must be one of \"gpipe\", \"one_f_one_b\", \"interleaved\"\n"
             "a.json:7:1: g = 900 must be text with its unit, "
-            "a bandwidth such as \"900 GB/s\" or \"400 Gb/s\"\n"
+            "a bandwidth such as \"450 GB/s\" or \"400 Gb/s\"\n"
             "a.json:8:1: h = 2 must be one of \"fp32\", \"tf32\", \"fp16\", \"bf16\", \"fp8\"");
 }
 
@@ -233,7 +233,7 @@ TEST(Fields, AllMistakesOfAFileAreOneErrorWithPaths) {
         error.what(),
         "scenarios/a.json:2:12: plan.tp = 0 must be at least 1\n"
         "scenarios/a.json:3:38: links[1].bandwidth: missing; expected a bandwidth such as "
-        "\"900 GB/s\" or \"400 Gb/s\"\n"
+        "\"450 GB/s\" or \"400 Gb/s\"\n"
         "scenarios/a.json:3:39: links[1].bandwidht: unknown key, did you mean \"bandwidth\"?\n"
         "scenarios/a.json:3:63: links[2] = 3 must be an object {...}");
   }

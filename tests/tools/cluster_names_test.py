@@ -71,6 +71,34 @@ class ClusterNames(Commands):
                     self.assertIn("placement", self.text(command + " --verbose"), "only several nodes have one")
 
 
+class OwnTopologies(Commands):
+    def write(self, topology: Any) -> None:
+        (self.folder / "own.json").write_text(json.dumps(topology))
+
+    def errors(self, topology: Any) -> str:
+        self.write(topology)
+        done = subprocess.run([PROGRAM, "check", "own.json"], cwd=self.folder, capture_output=True, text=True)
+        self.assertNotEqual(done.returncode, 0)
+        return done.stderr
+
+    def test_all_errors_come_at_once_with_a_valid_file(self) -> None:
+        errors = self.errors({"name": "pod", "nics_per_node": 8, "color": 1, "owner": 2, "node": {"device": "H100"},
+                              "fabric": {"kind": "fat_tree", "switch_ports": 64, "oversubscription": 0}})
+        for part in ("use node.nics", "node.device: unknown key; move it", "use network_hardware.switch_ports",
+                     "fabric.oversubscription = 0", "owner: unknown key"):
+            self.assertIn(part, errors)
+        self.assertEqual(errors.count("known here"), 1)
+        self.write(json.loads(errors.split("a minimal valid topology: ")[1]))
+        self.assertIn("16 x H100", self.text(f"predict {MODEL} --topology own.json --nodes 2 --mbs 1"))
+
+    def test_an_assumed_host_power_is_reported(self) -> None:
+        self.write({"like": "dgx-h100", "num_nodes": 1, "node": {"host_power": None}})
+        self.assertIn("assumed_host_power", self.text(f"predict {MODEL} --topology own.json --mbs 1 --json"))
+        view = self.text("topology own.json")
+        self.assertIn("10.5 kW at peak", view)  # 8 x 700 W x 1.5, at a PUE of 1.25
+        self.assertIn("host_power is assumed", view)
+
+
 class OwnedClusters(Commands):
     def test_every_command_has_the_cost_by_which_networks_are_ranked(self) -> None:
         job = {"model": "smollm2-135m", "topology": OWNED, "num_gpus": 16, "stack": "megatron-core", "plan": {},

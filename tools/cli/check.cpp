@@ -196,7 +196,7 @@ const std::vector<FileKind>& file_kinds() {
       {"scenario", {"plan", "training", "capture", "rl"}, check_scenario},
       {"shared cluster", {"jobs"}, check_shared_cluster},
       {"model", {"num_layers", "hidden_size", "parts", "model_type", "architectures"}, check_model},
-      {"topology", {"node", "node_groups", "num_nodes"}, check_topology},
+      {"topology", {"node", "node_groups", "num_nodes", "fabric", "data_centers"}, check_topology},
       {"stack", {"traits", "costs", "like"}, check_stack},
       {"device", {"memory_bandwidth", "num_sms"}, check_device},
       {"device profile", {"gemm", "condition"}, check_part<load_device_profile>},

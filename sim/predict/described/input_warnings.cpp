@@ -84,6 +84,10 @@ class TopologyWarnings {
           topology.node_groups.empty() ? "" : "node_groups[" + std::to_string(g) + "].";
       const std::string path = within + "node";
       look_at_links(groups[g], path);
+      if (groups[g].node.is_host_power_assumed)
+        add("assumed_host_power", path + ".host_power",
+            "is not set, so energy and its cost assume " + to_text(groups[g].node.host_power) +
+                " per node besides the GPUs");
       if (g == 0 || groups[g].device.name != groups[g - 1].device.name)
         for (const Problem& warning : input_warnings(groups[g].device))
           add(warning.code, within + "device." + warning.path, warning.message);

@@ -116,13 +116,18 @@ std::string upkeep_text(const TopologyView& view) {
                             : upkeep.rent > DollarsPerHour{}
                                 ? printed("%.2f USD/h", upkeep.rent.value())
                                 : "no rent is stated";
+  std::string assumption;
+  for (const NodeGroup& group : view.survey.topology.all_groups())
+    if (group.node.is_host_power_assumed)
+      assumption = "               host_power is assumed, because the topology does not set it\n";
   return "  price        " + price +
          (upkeep.peak_electricity.value() > 0 ? printed(", and electricity of %.2f USD/h at peak\n",
                                                         upkeep.peak_electricity.value())
                                               : "\n") +
          printed("  power        %s with idle GPUs, %s at peak, including a PUE of %s\n",
                  to_text(upkeep.idle).c_str(), to_text(upkeep.peak).c_str(),
-                 number_text(view.survey.topology.power_usage_effectiveness, 3).c_str());
+                 number_text(view.survey.topology.power_usage_effectiveness, 3).c_str()) +
+         assumption;
 }
 
 std::string route_text(const ShownRoute& route) {

@@ -83,7 +83,7 @@ void regroup_nodes(NetworkEdit& edit, const std::string& value) {
     const double per_gpu = amount / static_cast<double>(node.installed_gpus());
     if (amount > 0) edit.set(path, number_text(per_gpu * static_cast<double>(gpus)) + unit);
   };
-  scale("node.host_power", node.host_power.value(), " W");
+  if (!node.is_host_power_assumed) scale("node.host_power", node.host_power.value(), " W");
   scale("node.host_memory", static_cast<double>(node.host_memory.value()) / 1e9, " GB");
   scale("node.host_memory_bandwidth", node.host_memory_bandwidth.value() / 1e9, " GB/s");
   keep_fabric(edit, topology.fabric, node.installed_nics(), nics);
