@@ -89,7 +89,15 @@ bool JsonValue::is_number() const {
 bool JsonValue::is_boolean() const { return std::holds_alternative<bool>(node_of(node_).value); }
 bool JsonValue::is_null() const { return std::holds_alternative<JsonNull>(node_of(node_).value); }
 
+struct JsonValue::Underlay {
+  JsonValue base;
+  std::vector<std::string> hidden;
+  std::vector<std::pair<std::string, JsonValue>> lists = {};  ///< the members from with_list()
+  std::vector<JsonValue> elements = {};  ///< the elements, if the value is such a list
+};
+
 std::vector<JsonValue> JsonValue::elements() const {
+  if (underlay_ && !underlay_->elements.empty()) return underlay_->elements;
   std::vector<JsonValue> result;
   if (!is_array()) return result;
   for (std::uint32_t at = first_child(node_of(node_)); at != 0; at = impl_->nodes[at].next)
@@ -97,18 +105,24 @@ std::vector<JsonValue> JsonValue::elements() const {
   return result;
 }
 
-struct JsonValue::Underlay {
-  JsonValue base;
-  std::vector<std::string> hidden;
-};
-
 JsonValue JsonValue::over(const JsonValue& base, std::vector<std::string> hidden) const {
   // The new underlay replaces this value's, whose hidden keys must not reappear.
   if (underlay_) hidden.insert(hidden.end(), underlay_->hidden.begin(), underlay_->hidden.end());
   JsonValue result = *this;
-  // A member that was hidden before must not reappear.
-  if (underlay_) hidden.insert(hidden.end(), underlay_->hidden.begin(), underlay_->hidden.end());
-  result.underlay_ = std::make_shared<const Underlay>(Underlay{base, std::move(hidden)});
+  Underlay underlay{base, std::move(hidden)};
+  if (underlay_) underlay.lists = underlay_->lists;
+  result.underlay_ = std::make_shared<const Underlay>(std::move(underlay));
+  return result;
+}
+
+JsonValue JsonValue::with_list(const std::string& key, JsonValue list,
+                               std::vector<JsonValue> elements) const {
+  STEPCAST_CHECK(underlay_ && list.is_array(), "with_list() needs a result of over() and an array");
+  list.underlay_ = std::make_shared<const Underlay>(Underlay{list, {}, {}, std::move(elements)});
+  const auto underlay = std::make_shared<Underlay>(*underlay_);
+  underlay->lists.emplace_back(key, std::move(list));
+  JsonValue result = *this;
+  result.underlay_ = underlay;
   return result;
 }
 
@@ -119,6 +133,8 @@ std::optional<JsonValue> JsonValue::member(std::string_view key) const {
   if (!underlay_) return own;
   if ((own && own->is_null()) || std::ranges::count(underlay_->hidden, key) > 0)
     return std::nullopt;
+  for (const auto& [name, list] : underlay_->lists)
+    if (name == key) return list;
   std::optional<JsonValue> inherited = underlay_->base.member(key);
   std::vector<std::string> hidden_below;
   for (const std::string& path : underlay_->hidden)
@@ -144,6 +160,8 @@ std::vector<std::string> JsonValue::keys() const {
   std::vector<std::string> all = underlay_->base.keys();
   for (std::string& key : result)
     if (!underlay_->base.member(key)) all.push_back(std::move(key));
+  for (const auto& [name, list] : underlay_->lists)
+    if (std::ranges::count(all, name) == 0) all.push_back(name);
   std::erase_if(all, [&](const std::string& key) { return !member(key); });
   return all;
 }

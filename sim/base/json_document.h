@@ -79,6 +79,10 @@ class JsonValue {
   /// removed; "a.b" names a key of a nested object. Every value keeps the place where it was
   /// written.
   JsonValue over(const JsonValue& base, std::vector<std::string> hidden = {}) const;
+  /// Returns this result of over() with a list of `elements` as its member `key`. Messages about
+  /// the list as a whole name the position of `list`, which is an array.
+  JsonValue with_list(const std::string& key, JsonValue list,
+                      std::vector<JsonValue> elements) const;
   /// Returns the object that this one was laid over, or null.
   const JsonValue* base() const;
 

@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "sim/base/json_merge.h"
 #include "sim/base/plain_text.h"
 #include "sim/scenario/spellings.h"
 #include "sim/topology/inherited_keys.h"
@@ -68,6 +69,51 @@ JsonDocument open_path(const std::string& path, const Library& library, ShippedF
   }
 }
 
+bool has_list(const JsonValue& object, std::string_view key) {
+  const auto member = object.member(key);
+  return member && member->is_array();
+}
+
+/// Returns `value` with the fields that it inherits from `base`. `has_groups` says whether node
+/// groups, its own or those of its sites, replace the nodes of `base`.
+JsonValue inheriting(const JsonValue& value, const JsonValue& base, bool has_groups) {
+  std::vector<std::string> replaced = value.keys();
+  for (const std::string& key : value.keys())
+    for (const std::string& inner : value.member(key)->keys())
+      replaced.push_back(key + "." + inner);
+  if (has_groups) replaced.emplace_back("node_groups");
+  std::vector<std::string> hidden = outdated_topology_keys(base, replaced);
+  hidden.emplace_back("like");
+  const auto drop = [&](std::initializer_list<const char*> keys) {
+    for (const char* key : keys)
+      if (!value.member(key)) hidden.emplace_back(key);
+  };
+  drop({"smaller_boxes", "description", "current"});  // These describe only the base's own file.
+  if (has_list(value, "data_centers")) drop({"fabric", "num_nodes"});
+  if (has_groups) drop({"node", "num_nodes"});
+  if (has_groups && !value.member("node_groups")) drop({"price_per_gpu_hour"});
+  return value.over(base, std::move(hidden));
+}
+
+/// Returns whether `cluster`, which `like` names, can be a site of `topology`, which inherits from
+/// `base`. Otherwise reports the reason.
+bool check_site(const JsonValue& like, const JsonValue& cluster, const JsonValue& base,
+                const JsonValue& topology, Problems& problems) {
+  const auto network = [](const JsonValue& of) {
+    const auto profile = of.member("network_profile");
+    return profile ? merged_json(*profile, {}) : "";
+  };
+  std::string reason;
+  if (cluster.member("data_centers") || cluster.member("node_groups") || !cluster.member("fabric"))
+    reason = " must name a cluster with one fabric and one kind of node, such as dgx-h100";
+  else if (!topology.member("network_profile") && network(cluster) != network(base))
+    reason =
+        " has another network_profile than the topology, but all sites share one; set it at the "
+        "top level";
+  if (!reason.empty()) problems.add(like.problem("= " + like.excerpt() + reason));
+  return reason.empty();
+}
+
 }  // namespace
 
 std::string file_of(const JsonValue& value) { return value.problem("").file; }
@@ -120,27 +166,51 @@ std::optional<JsonValue> References::follow(const JsonValue& value, ShippedFile 
 }
 
 std::optional<JsonValue> References::with_base(const JsonValue& value, ShippedFile shipped) {
-  const auto like = value.member("like");
-  if (!like || (shipped != &Library::model_file && shipped != &Library::topology_file))
-    return value;
-  if (depth_ == kLongestChain) {
-    problems_.add(like->problem(chain_too_long()));
-    return std::nullopt;
-  }
-  ++depth_;
-  const auto base = follow(*like, shipped);
-  --depth_;
+  if (shipped != &Library::model_file && shipped != &Library::topology_file) return value;
+  const auto open = [&](const JsonValue& name) -> std::optional<JsonValue> {
+    if (depth_ == kLongestChain) {
+      problems_.add(name.problem(chain_too_long()));
+      return std::nullopt;
+    }
+    ++depth_;
+    auto found = follow(name, shipped);
+    --depth_;
+    return found;
+  };
+  const auto list = value.member("data_centers");
+  std::vector<JsonValue> sites = list ? list->elements() : std::vector<JsonValue>{};
+  auto like = value.member("like");
+  for (const JsonValue& site : sites)
+    if (!like) like = site.member("like");
+  if (!like) return value;
+  const auto base = open(*like);
   if (!base) return base;
-  std::vector<std::string> replaced = value.keys();
-  for (const std::string& key : value.keys())
-    for (const std::string& inner : value.member(key)->keys())
-      replaced.push_back(key + "." + inner);
-  std::vector<std::string> hidden = outdated_topology_keys(*base, replaced);
-  hidden.emplace_back("like");
-  // These keys describe only the base's own file.
-  for (const char* key : {"smaller_boxes", "description", "current"})
-    if (!value.member(key)) hidden.emplace_back(key);
-  return value.over(*base, std::move(hidden));
+  if (sites.empty()) return inheriting(value, *base, has_list(value, "node_groups"));
+
+  // Each site inherits a fabric. Sites that are like different clusters also become node groups.
+  std::vector<JsonValue> groups;
+  bool is_mixed = false;
+  for (JsonValue& site : sites) {
+    const auto name = site.member("like");
+    const auto cluster = name ? open(*name) : base;
+    if (!cluster || (name && !check_site(*name, *cluster, *base, value, problems_)))
+      return std::nullopt;
+    is_mixed = is_mixed || (name && merged_json(*cluster, {}) != merged_json(*base, {}));
+    const JsonValue whole = inheriting(site, *cluster, false);
+    std::vector<std::string> not_of_site, not_of_group;
+    for (const std::string& key : whole.keys()) {
+      if (key != "fabric" && !site.member(key)) not_of_site.push_back(key);
+      if (!is_listed(key, "num_nodes node device device_profile price_per_gpu_hour"))
+        not_of_group.push_back(key);
+    }
+    groups.push_back(whole.over(whole, std::move(not_of_group)));
+    site = whole.over(whole, std::move(not_of_site));
+  }
+  const bool has_groups = has_list(value, "node_groups");
+  const JsonValue merged = inheriting(value, *base, is_mixed || has_groups)
+                               .with_list("data_centers", *list, std::move(sites));
+  return is_mixed && !has_groups ? merged.with_list("node_groups", *list, std::move(groups))
+                                 : merged;
 }
 
 std::optional<JsonValue> References::follow_one(const JsonValue& value, ShippedFile shipped) {

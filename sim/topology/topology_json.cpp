@@ -217,7 +217,16 @@ void read_nodes(Fields& fields, Problems& problems, Topology& topology,
     fields.child("num_nodes"), fields.child("node");
     return read_groups(*groups, topology, problems, find_device);
   }
-  topology.num_nodes = fields.integer("num_nodes", {.min = 1, .max = kMostNodes});
+  constexpr IntegerRange kNodes{.min = 1, .max = kMostNodes};
+  if (const auto sites = fields.value().member("data_centers")) {
+    Problems ignored;  // read_data_centers() reports them.
+    std::int64_t sum = 0;
+    for (const JsonValue& site : sites->elements())
+      sum += Fields(site, ignored).integer("num_nodes", kNodes);
+    topology.num_nodes = fields.integer("num_nodes", kNodes, std::max<std::int64_t>(1, sum));
+  } else {
+    topology.num_nodes = fields.integer("num_nodes", kNodes);
+  }
   if (const auto node = fields.required_child("node"))
     topology.node = read_node(
         *node, problems, topology.device.power_limit / static_cast<double>(topology.ranks_per_gpu));

@@ -98,6 +98,23 @@ class OwnTopologies(Commands):
         self.assertIn("10.5 kW at peak", view)  # 8 x 700 W x 1.5, at a PUE of 1.25
         self.assertIn("host_power is assumed", view)
 
+    def test_sites_can_be_like_shipped_clusters(self) -> None:
+        def sites(east: Any, west: Any) -> Any:
+            return {"name": "two", "wan": [{"a": "e", "b": "w", "bandwidth": "800 Gb/s"}],
+                    "data_centers": [{"name": "e", "num_nodes": 1, **east}, {"name": "w", "num_nodes": 1, **west}]}
+
+        h100 = {"like": "dgx-h100"}
+        self.write({**h100, **sites({}, {"fabric": {"kind": "rail_optimized"}})})
+        view = self.text("topology own.json")
+        self.assertIn("16 x H100", view)
+        self.write(sites(h100, h100))
+        self.assertEqual(self.text("topology own.json"), view)
+        self.write(sites(h100, {"like": "dgx-h200"}))
+        for change in ("", "--set topology.wan[0].latency=1ms"):
+            self.assertIn("8 x H200", self.text(f"predict {MODEL} --topology own.json --gpus 16 --mbs 1 {change}"))
+        self.assertIn("all sites share one", self.errors(sites(h100, {"like": "aws-p5"})))
+        self.assertIn("refer to itself", self.errors(sites(h100, {"like": "own.json"})))
+
 
 class OwnedClusters(Commands):
     def test_every_command_has_the_cost_by_which_networks_are_ranked(self) -> None:
