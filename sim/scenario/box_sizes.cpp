@@ -139,7 +139,8 @@ std::optional<JsonDocument> find_smaller_box(const std::string& name, const Libr
   return std::nullopt;
 }
 
-ResizedNodes resized_nodes(const std::string& name, std::int64_t gpus, const Library& library) {
+ResizedNodes resized_nodes(const std::string& name, std::int64_t gpus, const Library& library,
+                           std::int64_t num_nodes) {
   const Topology topology = load_topology(name, library);
   const Node& node = topology.node;
   if (!topology.node_groups.empty() || !topology.data_centers.empty())
@@ -168,12 +169,24 @@ ResizedNodes resized_nodes(const std::string& name, std::int64_t gpus, const Lib
           "topology.node.nics=" +
           std::to_string(std::gcd(gpus, std::max<std::int64_t>(1, node.nics * gpus / node.gpus))));
   }
+  if (node.nics > 0 && (topology.num_nodes > 1 || num_nodes <= 1)) return resized;
+  resized.changes.push_back("topology.num_nodes=" +
+                            std::to_string(std::clamp<std::int64_t>(num_nodes, 64, kMostNodes)));
+  if (node.nics == 0 || !open_part(name, library, &Library::topology_file).member("fabric")) {
+    resized.changes.emplace_back(R"(topology.fabric={"kind": "single_switch"})");
+    resized.assumption = "assumed: one non-blocking switch between nodes, because " +
+                         topology.name + " has no fabric; topology.fabric changes that";
+  }
   if (node.nics > 0) return resized;
-  resized.changes.insert(resized.changes.end(), {"topology.num_nodes=64", "topology.node.nics=1",
-                                                 "topology.node.nic_bandwidth=10 Gb/s",
-                                                 "topology.fabric={\"kind\": \"single_switch\"}"});
-  if (has_nccl_profile(topology)) resized.changes.emplace_back("topology.network_profile=nccl-tcp");
-  resized.assumption = "assumed: 10 Gb/s Ethernet between nodes, because " + topology.name +
+  const std::string speed =
+      number_text(node.nic_bandwidth > BytesPerSec{} ? node.nic_bandwidth.value() * 8 / 1e9 : 10,
+                  6) +
+      " Gb/s";
+  resized.changes.insert(resized.changes.end(),
+                         {"topology.node.nics=1", "topology.node.nic_bandwidth=" + speed});
+  if (has_nccl_profile(topology) || topology.network_profile.empty())
+    resized.changes.emplace_back("topology.network_profile=nccl-tcp");
+  resized.assumption = "assumed: " + speed + " Ethernet between nodes, because " + topology.name +
                        " has no network; topology.node.nic_bandwidth changes that";
   return resized;
 }

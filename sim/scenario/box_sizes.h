@@ -28,8 +28,10 @@ struct ResizedNodes {
 
 /// Returns the scenario overrides that change topology `name` to `gpus` GPUs per node, and scale
 /// the host resources and NICs in proportion. A server without NICs becomes a cluster on Ethernet.
+/// A single server is repeated at least `num_nodes` times.
 /// Throws Error if the topology has node groups or data centers, or if `gpus` exceeds both 8 and
 /// the node's GPU count.
-ResizedNodes resized_nodes(const std::string& name, std::int64_t gpus, const Library& library);
+ResizedNodes resized_nodes(const std::string& name, std::int64_t gpus, const Library& library,
+                           std::int64_t num_nodes = 1);
 
 }  // namespace stepcast

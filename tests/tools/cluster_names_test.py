@@ -115,6 +115,12 @@ class OwnTopologies(Commands):
         self.assertIn("all sites share one", self.errors(sites(h100, {"like": "aws-p5"})))
         self.assertIn("refer to itself", self.errors(sites(h100, {"like": "own.json"})))
 
+    def test_any_server_can_be_repeated(self) -> None:
+        self.write({"like": "dgx-h100", "num_nodes": 1, "fabric": None})
+        for name, nodes, gpus in (("l40s", 2, 16), ("4090", 2, 16), ("own.json", 2, 16), ("rtx4090-1", 128, 128)):
+            with self.subTest(name):
+                self.assertIn(f" {gpus} x ", self.text(f"memory {MODEL} --topology {name} --nodes {nodes} --mbs 1"))
+
 
 class OwnedClusters(Commands):
     def test_every_command_has_the_cost_by_which_networks_are_ranked(self) -> None:

@@ -123,7 +123,8 @@ class PlanCheck {
           "= " + text(num_gpus_) + " must be at most the " +
               counted(topology_.num_gpus(), topology_.ranks_per_gpu > 1 ? "place" : "GPU") +
               " of " + topology_.name + " (" + counted(topology_.num_nodes, "node") + " of " +
-              text(topology_.node.gpus) + "); use fewer, or a cluster with more nodes");
+              text(topology_.node.gpus) + "); use fewer, or a cluster with more nodes" +
+              (topology_.num_nodes == 1 ? " (--nodes repeats this server)" : ""));
   }
   std::string gpus_way_out() const {
     const std::int64_t replica = plan_.tp * plan_.cp * plan_.pp;

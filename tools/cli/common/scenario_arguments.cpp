@@ -527,9 +527,17 @@ std::int64_t ScenarioArguments::gpus_of_nodes(const Library& library) const {
 }
 
 ResizedNodes ScenarioArguments::resized(const Library& library) const {
-  if (gpus_per_node_ == 0) return {};
-  const std::string topology = topology_for("--gpus-per-node", library);
-  ResizedNodes nodes = resized_nodes(topology, gpus_per_node_, library);
+  if (gpus_per_node_ == 0 && nodes_ <= 1) return {};
+  const std::string topology =
+      topology_for(gpus_per_node_ > 0 ? "--gpus-per-node" : "--nodes", library);
+  std::int64_t gpus = gpus_per_node_;
+  if (gpus == 0) {
+    const Topology server = load_topology(topology, library);
+    if (server.num_nodes > 1 || !server.node_groups.empty() || !server.data_centers.empty())
+      return {};
+    gpus = server.node.gpus;
+  }
+  ResizedNodes nodes = resized_nodes(topology, gpus, library, nodes_);
   // A GPU name such as "h100" may resolve to a different topology later, but `nodes.changes` is
   // valid only for the current one. So set that topology explicitly.
   if (const std::string machine = library_name(topology, library, &Library::topology_file);
@@ -574,7 +582,8 @@ ScenarioSource ScenarioArguments::source(const Library& library, std::int64_t nu
   ScenarioSource source = resolved(library, num_gpus);
   if (std::string network = resized(library).assumption; !network.empty() && !is_quiet_)
     assume_and_print(source, "network_of_resized_nodes", std::move(network),
-                     {{"gpus_per_node", std::to_string(gpus_per_node_)}});
+                     {{"gpus_per_node", std::to_string(nodes_ > 0 ? gpus_of_nodes(library) / nodes_
+                                                                  : gpus_per_node_)}});
   if (!is_quiet_)
     for (const Note& note : chosen_network(library, num_gpus).notes)
       assume_and_print(source, note.code, "with --network " + network_ + ", " + note.text,
