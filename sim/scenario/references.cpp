@@ -187,7 +187,7 @@ std::optional<JsonValue> References::with_base(const JsonValue& value, ShippedFi
   if (!base) return base;
   if (sites.empty()) return inheriting(value, *base, has_list(value, "node_groups"));
 
-  // Each site inherits a fabric. Sites that are like different clusters also become node groups.
+  // Sites that are like different clusters also become node groups.
   std::vector<JsonValue> groups;
   bool is_mixed = false;
   for (JsonValue& site : sites) {
@@ -204,7 +204,7 @@ std::optional<JsonValue> References::with_base(const JsonValue& value, ShippedFi
         not_of_group.push_back(key);
     }
     groups.push_back(whole.over(whole, std::move(not_of_group)));
-    site = whole.over(whole, std::move(not_of_site));
+    if (name || !site.member("fabric")) site = whole.over(whole, std::move(not_of_site));
   }
   const bool has_groups = has_list(value, "node_groups");
   const JsonValue merged = inheriting(value, *base, is_mixed || has_groups)

@@ -104,7 +104,7 @@ class OwnTopologies(Commands):
                     "data_centers": [{"name": "e", "num_nodes": 1, **east}, {"name": "w", "num_nodes": 1, **west}]}
 
         h100 = {"like": "dgx-h100"}
-        self.write({**h100, **sites({}, {"fabric": {"kind": "rail_optimized"}})})
+        self.write({**h100, **sites({}, {"fabric": {"kind": "rail_optimized", "nodes_per_leaf": 32}})})
         view = self.text("topology own.json")
         self.assertIn("16 x H100", view)
         self.write(sites(h100, h100))
