@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <map>
+#include <set>
 
 namespace stepcast {
 namespace {
@@ -12,10 +13,23 @@ constexpr double kRounding = 1 + 1e-9;
 
 /// The links that enter and leave a switch. When AmpleLinks adds up the capacity that can feed or
 /// drain a link, it skips that link's reverse direction, because traffic never returns to the
-/// switch that it came from.
+/// switch that it came from, nor to a twin of that switch (find_twins()).
 struct SwitchWires {
   std::vector<const Wire*> in, out;
 };
+
+/// Maps each switch to the first switch with the same neighbors, such as the first spine of a fat
+/// tree. A shortest route never visits two such twins, because it could skip one of them.
+std::map<Vertex, Vertex> find_twins(const std::map<Vertex, SwitchWires>& switches) {
+  std::map<std::set<Vertex>, Vertex> first_with;
+  std::map<Vertex, Vertex> twins;
+  for (const auto& [vertex, wires] : switches) {
+    std::set<Vertex> neighbors;
+    for (const Wire* wire : wires.out) neighbors.insert(wire->to);
+    twins[vertex] = first_with.try_emplace(std::move(neighbors), vertex).first->second;
+  }
+  return twins;
+}
 
 }  // namespace
 
@@ -39,11 +53,17 @@ AmpleLinks::AmpleLinks(const Fabric& fabric)
     if (is_switch(wire.from)) wires_at(wire.from).out.push_back(&wire);
     if (is_switch(wire.to)) wires_at(wire.to).in.push_back(&wire);
   }
+  // ECMP chooses among shortest routes. Other fabrics may take detours.
+  const auto twins = fabric.hashes() ? find_twins(switches) : std::map<Vertex, Vertex>();
+  const auto is_same_or_twin = [&](const Vertex& vertex, const Vertex& back) {
+    return vertex == back ||
+           (!twins.empty() && is_switch(vertex) && twins.at(vertex) == twins.at(back));
+  };
   const auto add_side = [&](const Wire& wire, const std::vector<const Wire*>& others,
                             Vertex Wire::*other_end, const Vertex& back) {
     double capacity = 0;
     for (const Wire* other : others) {
-      if (other->*other_end == back) continue;
+      if (is_same_or_twin(other->*other_end, back)) continue;
       if (other->link == Wire::kNoLink) return;
       capacity += fabric.links()[other->link].capacity.value();
       if (capacity > fabric.links()[wire.link].capacity.value() * kRounding) return;
@@ -53,7 +73,7 @@ AmpleLinks::AmpleLinks(const Fabric& fabric)
     sides_.push_back({.link = wire.link});
     sides_.back().others.reserve(others.size());
     for (const Wire* other : others) {
-      if (other->*other_end == back) continue;
+      if (is_same_or_twin(other->*other_end, back)) continue;
       beside_[other->link].push_back(side);
       sides_.back().others.push_back(other->link);
     }

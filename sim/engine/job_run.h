@@ -2,6 +2,8 @@
 // way in for everybody else.
 #pragma once
 
+#include <map>
+
 #include "sim/engine/compile.h"
 #include "sim/engine/prepared_job.h"
 #include "sim/network/flow_solver.h"
@@ -32,6 +34,12 @@ Simulation run_job_in_lanes(const PreparedJob& job, const JobCosts& costs, Engin
 /// faster where tensor-parallel ranks cannot be folded.
 Seconds step_time_by_joint_maps(const Job& job, const Fabric& fabric, const JobCosts& costs,
                                 const SimulateOptions& options);
+/// Step times of one job with fixed costs and options, by all that an ECMP seed can change in them.
+using TimesByRoutes = std::map<std::vector<std::uint64_t>, Seconds>;
+/// Returns step_time_by_joint_maps() for the ECMP seed of `fabric`. Seeds whose routes differ only
+/// in links that are never the bottleneck (ample_links.h) share one simulation through `known`.
+Seconds step_time_of_seed(const Job& job, const Fabric& fabric, const JobCosts& costs,
+                          const SimulateOptions& options, TimesByRoutes& known);
 /// Returns simulate()'s result, with the range of step times over the hash seeds of a fabric with
 /// hashed cables.
 Simulation simulate_with_hash_range(const Job& job, const Fabric& fabric, const JobCosts& costs,

@@ -60,6 +60,22 @@ SimulateOptions with_ways_of(const JobCosts& costs, const SimulateOptions& optio
   return with_ways;
 }
 
+Seconds run_by_joint_maps(const PreparedJob& prepared, const JobCosts& costs) {
+  return run_job_in_lanes(prepared, costs,
+                          {.compile = {}, .with_account = false, .joint_maps = true})
+      .step_time;
+}
+
+/// Returns what folding compares of each channel: its bandwidths and latencies, and its loads on
+/// the links that can be a bottleneck.
+std::vector<std::uint64_t> key_of_routes(const JobChannels& channels) {
+  std::vector<std::uint64_t> key = channels.graph.channel_colour;
+  for (std::uint32_t id = 0; id < channels.channels.size(); ++id)
+    for (const FoldGraph::Use& use : channels.graph.uses_of(id))
+      if (!channels.ample[use.link]) key.insert(key.end(), {id, use.link, use.label});
+  return key;
+}
+
 }  // namespace
 
 Simulation simulate(const Job& job, const Fabric& fabric, const JobCosts& costs,
@@ -69,10 +85,17 @@ Simulation simulate(const Job& job, const Fabric& fabric, const JobCosts& costs,
 
 Seconds step_time_by_joint_maps(const Job& job, const Fabric& fabric, const JobCosts& costs,
                                 const SimulateOptions& options) {
+  return run_by_joint_maps(PreparedJob(job, fabric, with_ways_of(costs, options)), costs);
+}
+
+Seconds step_time_of_seed(const Job& job, const Fabric& fabric, const JobCosts& costs,
+                          const SimulateOptions& options, TimesByRoutes& known) {
   const PreparedJob prepared(job, fabric, with_ways_of(costs, options));
-  return run_job_in_lanes(prepared, costs,
-                          {.compile = {}, .with_account = false, .joint_maps = true})
-      .step_time;
+  // Chunks take their own routes, which the key does not describe.
+  if (options.fidelity == Fidelity::kMessage) return run_by_joint_maps(prepared, costs);
+  const auto [entry, is_new] = known.try_emplace(key_of_routes(prepared.channels));
+  if (is_new) entry->second = run_by_joint_maps(prepared, costs);
+  return entry->second;
 }
 
 Simulation simulate_with_hash_range(const Job& job, const Fabric& fabric, const JobCosts& costs,

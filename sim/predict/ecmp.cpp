@@ -48,9 +48,10 @@ Simulation simulate_draws(Topology topology, const Job& job, const Fabric& first
     in_full.progress = [&](double share) {
       options.progress((static_cast<double>(times.size()) + share) / (draws + 1));
     };
+  TimesByRoutes known;
   for (int draw = 0; draw < draws; ++draw) {
     topology.route_draw = static_cast<std::uint64_t>(draw);
-    times.emplace_back(step_time_by_joint_maps(job, Fabric(topology, gpus), costs, in_full), draw);
+    times.emplace_back(step_time_of_seed(job, Fabric(topology, gpus), costs, in_full, known), draw);
   }
   const Draws drawn(times);
   topology.route_draw = static_cast<std::uint64_t>(drawn.middle().second);

@@ -24,6 +24,21 @@ TEST(AmpleLinks, UplinksThatCarryAllCardsAtOnce) {
                                wide.links()[link].kind == LinkKind::kLeafDown);
 }
 
+TEST(AmpleLinks, UplinksOfAGraphCarryNoTrafficBetweenSpines) {
+  // Two leaves with one NIC each are joined by two spines. Every link is as fast as a NIC.
+  Topology topology = rail_cluster(2, 1, 1, 1, 1);
+  FabricSpec& graph = topology.fabric = {};
+  graph.kind = FabricKind::kGraph;
+  graph.switches = {"l0", "l1", "s0", "s1"};
+  for (const std::int64_t leaf : {0, 1}) {
+    graph.nic_plugs.push_back({.node = leaf, .nic = 0, .plugged_into = leaf});
+    for (const std::int64_t spine : {2, 3})
+      graph.switch_links.push_back(
+          {.a = leaf, .b = spine, .bandwidth = topology.node.nic_bandwidth, .latency = {}});
+  }
+  EXPECT_EQ(count(AmpleLinks(Fabric(topology, 2)).result()), 8u);
+}
+
 TEST(AmpleLinks, NotThinOnesThatFollowEachOther) {
   // An uplink and a downlink each have the bandwidth of one NIC. Either could be ignored as long as
   // the other limits the flows, but not both.
