@@ -8,6 +8,7 @@
 #include "sim/apps/choose/stragglers/slow_part.h"
 #include "sim/base/numerics/random_draws.h"
 #include "sim/engine/job_run.h"
+#include "sim/predict/ecmp.h"
 #include "sim/program/step_kinds.h"
 
 namespace stepcast {
@@ -69,6 +70,30 @@ class StepTimes {
   std::vector<Kind> kinds_;
   double steps_ = 0;
 };
+
+/// Returns an ECMP seed for each sample. The samples are spread evenly over the seeds of a
+/// prediction, in the order of their step times, and the median sample has the median seed.
+std::vector<std::uint64_t> seeds_of_samples(Scenario scenario, const StepTimes& times,
+                                            const Jitter& jitter) {
+  std::vector<std::uint64_t> seeds(static_cast<std::size_t>(jitter.draws));
+  const int count = build_fabric(scenario).num_route_draws();
+  if (count == 1) return seeds;
+  SimulateOptions steady;
+  steady.slowdown = jitter.slowdown;
+  std::vector<std::pair<Seconds, int>> steps;
+  for (int seed = 0; seed < count; ++seed) {
+    scenario.topology.route_draw = static_cast<std::uint64_t>(seed);
+    steps.emplace_back(times.of(scenario, steady), seed);
+  }
+  const Draws ranked(std::move(steps));
+  // An odd number of strata has a middle one. With an even number of samples, the first is unused.
+  const std::size_t strata = seeds.size() | 1, first = strata - seeds.size();
+  for (std::size_t i = 0; i < seeds.size(); ++i) {
+    const std::size_t position = (2 * (first + i) + 1) * ranked.sorted.size() / (2 * strata);
+    seeds[i] = static_cast<std::uint64_t>(ranked.sorted[position].second);
+  }
+  return seeds;
+}
 
 /// Returns `topology` with an independent random NIC slowdown on each node. Each node becomes a
 /// separate node group, so that it can have its own NIC bandwidth.
@@ -134,6 +159,7 @@ std::vector<Seconds> jittered_steps(const Scenario& scenario, const Job& job, co
                 "jitter is not supported with asynchronous parameter servers; remove it, or set "
                 "plan.servers.wait to true");
   const StepTimes times(scenario, job);
+  const std::vector<std::uint64_t> seeds = seeds_of_samples(scenario, times, jitter);
   Scenario drawn = scenario;
   std::vector<Seconds> steps;
   for (int draw = 0; draw < jitter.draws; ++draw) {
@@ -157,6 +183,7 @@ std::vector<Seconds> jittered_steps(const Scenario& scenario, const Job& job, co
     }
     if (jitter.links > 0)
       drawn.topology = with_drawn_links(scenario.topology, scenario.num_gpus, jitter.links, draws);
+    drawn.topology.route_draw = seeds[steps.size()];
     steps.push_back(times.of(drawn, options));
   }
   std::ranges::sort(steps);
