@@ -99,14 +99,15 @@ std::string value_label(const std::string& field, const std::string& value) {
   if (field == kNetworkField) return std::string(read_named_network(value, 1).kind->label);
   const std::string key = field.substr(field.rfind('.') + 1);
   if (key == "oversubscription") return value == "1" ? "non-blocking" : value + ":1 oversubscribed";
-  if (key == "routing") return value == "hashed" ? "ECMP" : "adaptive routing";
+  if (key == "routing")
+    return value == "hashed" ? "ECMP" : (value == "sprayed" ? "adaptive" : value) + " routing";
   if (key == "queue_pairs") return value + (value == "1" ? " QP" : " QPs");
   if (key == kNvlinkDomain) return "NVLink " + value;
   return is_listed(key, "topology nic_bandwidth") ? value : key + "=" + value;
 }
 
 /// Returns the factor by which a failed uplink lengthens the step, or nothing if the fabric has no
-/// uplink to spare.
+/// uplink to spare or the fault cannot be simulated on it.
 std::optional<double> failed_uplink_slowdown(const Scenario& scenario) {
   const SlowPart failed{.what = SlowPart::What::kUplink,
                         .factor = std::numeric_limits<double>::infinity()};
@@ -116,7 +117,7 @@ std::optional<double> failed_uplink_slowdown(const Scenario& scenario) {
         predict(slow.scenario, slow.options).report.step_time / predict(scenario).report.step_time,
         1.0);
   } catch (const Error& error) {
-    if (error.kind() != ErrorKind::kInput) throw;
+    if (error.kind() != ErrorKind::kInput && error.kind() != ErrorKind::kUnsupported) throw;
     return std::nullopt;
   }
 }
@@ -177,6 +178,7 @@ FabricComparison compare_networks(std::vector<FabricCandidate> candidates,
                                   const std::vector<TunedField>& fields,
                                   const std::vector<TunedValues>& all,
                                   std::optional<double> margin) {
+  std::map<std::string, int> label_counts;
   for (std::size_t i = 0; i < all.size(); ++i) {
     FabricCandidate& candidate = candidates[i];
     candidate.name = tuned_text(fields, all[i]);
@@ -187,7 +189,11 @@ FabricComparison compare_networks(std::vector<FabricCandidate> candidates,
         candidate.quoted_price = read_named_network(all[i][f], fields.size()).price;
     }
     candidate.label = comma_separated(labels);
+    ++label_counts[candidate.label];
   }
+  // A label can omit what distinguishes two values, such as the prices of two quotes.
+  for (FabricCandidate& candidate : candidates)
+    if (label_counts[candidate.label] > 1) candidate.label = candidate.name;
   return compare_fabrics(std::move(candidates), comma_separated(fields, &TunedField::name), margin);
 }
 
