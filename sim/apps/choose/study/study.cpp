@@ -13,6 +13,7 @@
 #include "sim/predict/load/load_scenario.h"
 #include "sim/predict/result/money.h"
 #include "sim/report/owned_cost.h"
+#include "sim/scenario/changes/overrides.h"
 #include "sim/scenario/scenario_reader.h"
 #include "sim/scenario/written_out.h"
 
@@ -23,16 +24,56 @@ namespace {
 struct Question {
   std::size_t number = 0;
   std::string scenario;  ///< JSON text, with the files that it refers to inlined
-  std::string changes;
+  Changes changes;
 };
 
 OpenScenario open(const Question& question, const Library& library) {
   OpenScenario open =
       read_open_scenario(parse_json(question.scenario, "the study's scenario").root(), library);
   // Ignore the scenario's parallelism plan, because one plan cannot suit all configurations of the
-  // sweep.
+  // sweep. search_with_varied_values() keeps the fields that the sweep itself sets.
   open.has_plan = false;
   return open;
+}
+
+/// Searches for the best plan that keeps the values which `changes` have set in `scenario`.
+SearchResult search_with_varied_values(const OpenScenario& scenario, const Changes& changes,
+                                       SearchOptions options) {
+  const Plan& own = scenario.scenario.plan;
+  std::erase_if(options.economies, [&](const Economy& economy) {
+    return std::ranges::any_of(changes, overrides_within(economy.field));
+  });
+  Plan searched = own;
+  searched.stages = for_any_stages(own.stages);
+  std::vector<const FieldRow<Plan>*> varied;
+  for (const FieldRow<Plan>& row : plan_fields()) {
+    const std::string path = "plan." + std::string(row.spec.key);
+    if (!row.get || !sets_within(changes, path)) continue;
+    if (row.spec.pinnable)
+      options.pattern.pin(row.spec.key);
+    else if (row.get(searched) != row.get(own))
+      throw Error(ErrorKind::kUnsupported, path +
+                                               " is not supported in a study, whose search chooses "
+                                               "the stages; vary it with stepcast tune");
+    varied.push_back(&row);
+  }
+  if (varied.empty()) return search({scenario}, options);
+  for (const FieldRow<Plan>* const row : varied)
+    if (row->spec.pinnable) row->set(options.pattern.values, row->get(own));
+  options.techniques.add(options.pattern.applied_to({}));
+  // A fixed value also matches the plans in which it has no effect, such as ZeRO with one replica.
+  // These are a last resort, for combinations such as sequence parallelism with tp = 1.
+  SearchOptions in_effect = options;
+  in_effect.admits = [&](const Plan& plan) {
+    const auto is_kept = [&](const FieldRow<Plan>* row) { return row->get(plan) == row->get(own); };
+    return std::ranges::all_of(varied, is_kept) && (!options.admits || options.admits(plan));
+  };
+  try {
+    return search({scenario}, in_effect);
+  } catch (const Error& error) {
+    if (error.kind() != ErrorKind::kInfeasible) throw;
+    return search({scenario}, options);
+  }
 }
 
 std::string answer_of(const SearchResult& result) {
@@ -96,7 +137,7 @@ std::string answer_to(const Question& question, const Library& library,
         options.options_for ? options.options_for(scenario.scenario) : SearchOptions{};
     search_options.within = 0;
     search_options.top = 1;
-    return answer_of(search({scenario}, search_options));
+    return answer_of(search_with_varied_values(scenario, question.changes, search_options));
   } catch (const Error& error) {
     const Problem& problem = error.problems().front();
     return refused(problem.path + (problem.path.empty() ? "" : " ") + problem.message);
@@ -107,11 +148,9 @@ std::vector<Question> questions_of(const Study& study, const Library& library,
                                    const StudyOptions& options) {
   std::vector<Question> questions;
   for (std::size_t i = options.shard.index; i < study.num_questions(); i += options.shard.count) {
-    Question question{.number = i,
-                      .scenario = write_out(study.scenario, library, study.changes(i)).text,
-                      .changes = ""};
-    for (const std::string& change : study.changes(i)) question.changes += change + "; ";
-    questions.push_back(std::move(question));
+    questions.push_back({.number = i,
+                         .scenario = write_out(study.scenario, library, study.changes(i)).text,
+                         .changes = study.changes(i)});
   }
   return questions;
 }
@@ -122,7 +161,9 @@ std::string key_of(const Question& question, const StudyOptions& options,
                    std::string_view version = stepcast_version()) {
   const std::uint64_t print =
       fingerprint(options.options_text + "\n" + std::string(version) + "\n" + question.scenario);
-  return question.changes + printed("%016llx", static_cast<unsigned long long>(print));
+  std::string key;
+  for (const std::string& change : question.changes) key += change + "; ";
+  return key + printed("%016llx", static_cast<unsigned long long>(print));
 }
 
 /// Returns `question` as the keys of stepcast 0.7.0 and earlier have it.
