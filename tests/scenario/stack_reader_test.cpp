@@ -2,8 +2,11 @@
 
 #include <gtest/gtest.h>
 
+#include <filesystem>
+
 #include "sim/base/file_io.h"
 #include "sim/scenario/scenario.h"
+#include "sim/topology/generation.h"
 #include "tests/support/scratch_folder.h"
 
 namespace stepcast {
@@ -50,6 +53,16 @@ TEST_F(StackFile, ChoicesStandForTraitsAndCosts) {
   EXPECT_TRUE(stack.traits.fp32_accumulation_copy);
   EXPECT_FALSE(stack.traits.fused_norm);
   EXPECT_GT(stack.profile.update_traffic, 2);
+}
+
+TEST_F(StackFile, NoShippedStackIsCalledCustom) {
+  for (const auto& file :
+       std::filesystem::directory_iterator(STEPCAST_SOURCE_DIR "/scenarios/stacks"))
+    for (const GpuGeneration& generation : gpu_generations()) {
+      const Stack stack = load_stack(file.path().stem().string(), kShipped, generation.name);
+      EXPECT_EQ(stack.profile.changes.find("custom"), std::string::npos)
+          << file.path() << " on " << generation.name;
+    }
 }
 
 TEST_F(StackFile, DoubtGrowsWithTheDistanceFromWhatWasFitted) {
