@@ -29,6 +29,18 @@ PACKET_LEVEL: list[tuple[int, int, list[dict[str, float]], str, int, float]] = [
     (4, 1, [], "all_to_all", 16, 6.249),
 ]
 
+SMALL_JOB = {"model": "llama3.2-1b", "topology": "dgx-h100", "num_gpus": 16, "stack": "megatron-core",
+             "plan": {"zero_stage": 1}, "training": {"global_batch_size": 32, "seq_len": 512}}
+
+
+def job_on_graph(spines: int, bandwidth: str) -> dict[str, Any]:
+    """Returns a job on two nodes with a leaf each, which has one link to every spine."""
+    above = [f"s{i}" for i in range(spines)]
+    fabric = {"kind": "graph", "switches": ["l0", "l1", *above],
+              "links": [{"a": leaf, "b": spine, "bandwidth": bandwidth} for leaf in ("l0", "l1") for spine in above],
+              "nics": [{"node": node, "nic": nic, "switch": f"l{node}"} for node in range(2) for nic in range(8)]}
+    return {**SMALL_JOB, "topology": {"name": "graph", "like": "dgx-h100", "num_nodes": 2, "fabric": fabric}}
+
 
 class Networks(unittest.TestCase):
     def setUp(self) -> None:
@@ -48,6 +60,57 @@ class Networks(unittest.TestCase):
 
     def answer(self, *arguments: str) -> Any:
         return json.loads(self.run_command(*arguments, "--json"))
+
+    def test_every_varied_network_has_a_row_with_its_own_label_and_value(self) -> None:
+        for topology, field, values, labels in [
+                ("perlmutter-like-a100", "routing", "minimal,valiant,adaptive", "minimal,valiant,adaptive"),
+                ("dgx-h100", "routing", "sprayed,hashed", "adaptive,ECMP"),
+                ("dgx-h100", "oversubscription", "2,4", "2:1,4:1"),
+                ("dgx-h100", "nic_bandwidth", "100Gb/s,200Gb/s", "100,200"),
+                ("dgx-h100", "network", "ethernet=1M,ethernet=2M", "1M,2M"),
+                ("two-data-centers-h100", "network", "infiniband,ethernet", "InfiniBand,Ethernet")]:
+            with self.subTest(topology=topology, values=values):
+                self.write("small.json", {**SMALL_JOB, "topology": topology})
+                flags = ["--networks", values] if field == "network" else ["--vary", f"{field}={values}"]
+                answer = self.answer("search", "small.json", "--fix", "tp,pp,cp,zero_stage,recompute", *flags)
+                rows = {row["name"]: row for row in answer["networks"]["candidates"]}
+                self.assertEqual(len({row["label"] for row in rows.values()}), len(values.split(",")))
+                for value, label in zip(values.split(","), labels.split(",")):
+                    row = rows[f"{field}={value}"]
+                    self.assertNotIn("refused", row)
+                    self.assertIn(label, row["label"])
+                    if field != "network":
+                        self.assertIn(f".{field}={value}", " ".join(row["changes"]))
+
+    def test_every_row_of_a_study_has_its_value(self) -> None:
+        self.write("small.json", SMALL_JOB)
+
+        def rows(field: str, values: list[Any]) -> Any:
+            self.write("study.json", {"scenario": "./small.json", "vary": {f"plan.{field}": values}})
+            study = self.answer("search", "study.json", "--effort", "0.05", "--workers", "1")
+            return [row["answer"] for row in study["answers"]]
+
+        varied: dict[str, list[Any]] = {"tp": [1, 8], "pp": [1, 2], "dp": [4], "cp": [2], "zero_stage": [1, 3],
+                                        "recompute": ["full"], "offload": ["optimizer"], "schedule": ["interleaved"],
+                                        "sequence_parallel": [True]}
+        for field, values in varied.items():
+            with self.subTest(field):
+                self.assertEqual([row["plan"][field] for row in rows(field, values)], values)
+        self.assertIn("stepcast tune", rows("first_stage_layers", [3])[0]["refused"])
+
+    def test_jitter_on_a_graph_is_centered_on_the_step(self) -> None:
+        self.write("graph.json", job_on_graph(8, "100 Gb/s"))
+        for draws in (1, 4, 21):
+            answer = self.answer("predict", "graph.json", "--jitter", "kernels=0.001%", "--draws", str(draws))
+            self.assertAlmostEqual(answer["jitter"]["p50_s"] / answer["step_time_s"], 1, 3)
+        self.assertGreater(answer["jitter"]["p99_s"], 1.1 * answer["step_time_s"])
+
+    def test_seeds_matter_only_where_a_link_of_a_graph_can_be_the_bottleneck(self) -> None:
+        # A node's eight NICs send 3.2 Tb/s.
+        for bandwidth, agree in (("3.2 Tb/s", True), ("800 Gb/s", False)):
+            self.write("graph.json", job_on_graph(2, bandwidth))
+            seeds = self.answer("predict", "graph.json")["route_draws"]
+            self.assertEqual(seeds["step_time_from_s"] == seeds["step_time_to_s"], agree)
 
     def slowest_group(self, fabric: dict[str, Any], operation: str, stride: int) -> float:
         self.write("net.json", {"name": "net", "like": "dgx-h100", "num_nodes": 64, "network_profile": "nccl-roce",
