@@ -31,8 +31,8 @@ std::pair<FlowPlan, std::uint32_t> ChannelPlans::slowest_plan(std::uint32_t chan
         all.channels[id].is_group()
             ? plan_collective(all.geometry[id], network, transfer.kind, transfer.size,
                               network.choices.of(transfer.kind, transfer.size), collisions, hash_)
-            : slowed(plan_p2p(channels_.pair(channel_class), network, transfer.size),
-                     collisions.of_messages(hash_));
+            : plan_p2p(channels_.pair(channel_class), network, transfer.size, {},
+                       collisions.of_messages(hash_));
     if (model == *models.begin() || plan.uncontended > slowest.first.uncontended)
       slowest = {plan, model};
   }

@@ -221,8 +221,8 @@ FlowPlan plan_collective(const GroupGeometry& geometry, const NetworkProfile& pr
                          CollectiveKind kind, Bytes size, const CollectiveChoice& allowed,
                          const Collisions& collisions, HashOutcome outcome) {
   if (geometry.servers() && kind == CollectiveKind::kAllReduce)
-    return slowed(plan_by_servers(*geometry.servers(), profile, size),
-                  collisions.of(geometry, geometry.servers()->links, outcome));
+    return plan_by_servers(*geometry.servers(), profile, size,
+                           collisions.of(geometry, geometry.servers()->links, outcome).together);
   if (geometry.num_ranks() == 1) {
     FlowPlan nothing;
     nothing.grade = profile.grade;
@@ -230,9 +230,10 @@ FlowPlan plan_collective(const GroupGeometry& geometry, const NetworkProfile& pr
   }
   if (kind == CollectiveKind::kSendRecv) {
     STEPCAST_CHECK(geometry.shift().has_value(), "a geometry made without its neighbours");
-    FlowPlan plan = plan_p2p(geometry.shift()->slowest, profile, size);
+    FlowPlan plan = plan_p2p(geometry.shift()->slowest, profile, size, {},
+                             collisions.of(geometry, geometry.shift()->links, outcome));
     plan.links = geometry.shift()->links;
-    return slowed(plan, collisions.of(geometry, geometry.shift()->links, outcome));
+    return plan;
   }
   const auto bytes = static_cast<double>(size.value());
   auto choice = allowed.is_free() ? measured_choice(geometry, profile, kind, size) : std::nullopt;
@@ -253,7 +254,7 @@ double side_by_side(double offered, double capacity) {
 }  // namespace
 
 FlowPlan plan_p2p(const PairGeometry& pair, const NetworkProfile& profile, Bytes size,
-                  const NcclChannels& channels) {
+                  const NcclChannels& channels, HashSlowdown slowdown) {
   FlowPlan plan;
   plan.algorithm = Algorithm::kPairwise;
   plan.protocol = Protocol::kSimple;
@@ -273,7 +274,7 @@ FlowPlan plan_p2p(const PairGeometry& pair, const NetworkProfile& profile, Bytes
     if (channels.per_far_peer < channels.wanted_per_far_peer && offered > 0)
       efficiency = std::min(efficiency, side_by_side(offered / pair.bandwidth(), capacity));
   }
-  double rate = pair.bandwidth() * efficiency;
+  double rate = pair.bandwidth() * std::min(efficiency, capacity / slowdown.together);
   if (!pair.same_node() && pair.latency() > Seconds(0)) {
     const int known = channels.per_far_peer;
     rate = std::min(rate, (known > 0 ? known : channels_of_nic(pair.bandwidth())) *
@@ -287,14 +288,6 @@ FlowPlan plan_p2p(const PairGeometry& pair, const NetworkProfile& profile, Bytes
     plan.rate_bound = plan.bytes / transfer.value();
   }
   plan.uncontended = plan.latency + transfer;
-  return plan;
-}
-
-FlowPlan slowed(FlowPlan plan, HashSlowdown slowdown) {
-  if (slowdown.together == 1 || plan.links.empty()) return plan;
-  const Seconds transfer = (plan.uncontended - plan.latency) * slowdown.together;
-  plan.uncontended = plan.latency + transfer;
-  plan.rate_bound = plan.bytes / transfer.value();
   return plan;
 }
 

@@ -75,12 +75,10 @@ inline FlowPlan plan_collective(const GroupGeometry& geometry, const NetworkProf
 
 /// A message of `size` bytes, in a communicator with these channels: where it gives a peer behind
 /// the network fewer than its NIC asks for, they bound the rate. None are known by default, and
-/// bound nothing.
+/// bound nothing. `slowdown` divides the bandwidth of the links, but not the limits of the
+/// channels.
 FlowPlan plan_p2p(const PairGeometry& pair, const NetworkProfile& profile, Bytes size,
-                  const NcclChannels& channels = {});
-
-/// Returns a plan whose bytes take `slowdown.together` times as long.
-FlowPlan slowed(FlowPlan plan, HashSlowdown slowdown);
+                  const NcclChannels& channels = {}, HashSlowdown slowdown = {});
 
 /// Appends a path as FlowSolver::start wants it: every link as often as it weighs.
 void append_path(std::span<const LinkWeight> links, std::vector<std::uint32_t>& path);

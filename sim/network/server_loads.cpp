@@ -96,7 +96,8 @@ ServerLoads find_server_loads(const Fabric& fabric, const GroupGeometry& group,
   return result;
 }
 
-FlowPlan plan_by_servers(const ServerLoads& loads, const NetworkProfile& profile, Bytes size) {
+FlowPlan plan_by_servers(const ServerLoads& loads, const NetworkProfile& profile, Bytes size,
+                         double slowdown) {
   FlowPlan plan;
   plan.algorithm = Algorithm::kPairwise;
   plan.protocol = Protocol::kSimple;
@@ -109,7 +110,7 @@ FlowPlan plan_by_servers(const ServerLoads& loads, const NetworkProfile& profile
   const auto bytes = static_cast<double>(size.value());
   plan.latency = (profile.p2p_latency_inter + profile.nic_latency) * 2 + loads.latency;
   const Seconds transfer(bytes * std::max(loads.intra / profile.intra_efficiency,
-                                          loads.inter / profile.inter_efficiency));
+                                          slowdown * loads.inter / profile.inter_efficiency));
   plan.uncontended = plan.latency + transfer;
   if (transfer <= Seconds(0)) return plan;
   plan.links = loads.links;

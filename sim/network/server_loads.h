@@ -32,7 +32,9 @@ struct ServerLoads {
 ServerLoads find_server_loads(const Fabric& fabric, const GroupGeometry& group,
                               const ServerShares& shares);
 
-/// Returns the flows of an all-reduce of `size` bytes through parameter servers.
-FlowPlan plan_by_servers(const ServerLoads& loads, const NetworkProfile& profile, Bytes size);
+/// Returns the flows of an all-reduce of `size` bytes through parameter servers. `slowdown` divides
+/// the bandwidth between nodes (collisions.h).
+FlowPlan plan_by_servers(const ServerLoads& loads, const NetworkProfile& profile, Bytes size,
+                         double slowdown);
 
 }  // namespace stepcast

@@ -128,9 +128,8 @@ std::vector<FlowPlan> CollectiveBench::transfers(const NetworkProfile& profile, 
 
 FlowPlan CollectiveBench::plan_message(std::size_t rank, const NetworkProfile& profile, Bytes size,
                                        HashOutcome hash) const {
-  return slowed(
-      plan_p2p(neighbours_[rank], profile, size, nccl_channels(group_, profile.generation)),
-      collisions_[rank].of_messages(hash));
+  return plan_p2p(neighbours_[rank], profile, size, nccl_channels(group_, profile.generation),
+                  collisions_[rank].of_messages(hash));
 }
 
 /// What the only process needs to call and launch a collective on all GPUs. all_to_all is n sends
