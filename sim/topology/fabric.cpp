@@ -117,10 +117,13 @@ Fabric::Fabric(const Topology& topology, std::int64_t num_gpus)
   switches_ = topology.data_centers.empty()
                   ? fabric_shape(topology.fabric.kind).wire(topology.fabric, ports)
                   : wire_data_centers(topology, ports);
-  spreads_evenly_ = topology.data_centers.empty() && topology.node_groups.empty() &&
-                    runs_.size() == 1 &&
-                    (topology.fabric.kind == FabricKind::kSingleSwitch ||
-                     topology.fabric.kind == FabricKind::kRailOptimized);
+  const std::int64_t site = data_center_of(0);
+  const FabricKind kind = fabrics_of(topology)[static_cast<std::size_t>(site)]->kind;
+  spreads_evenly_ =
+      (kind == FabricKind::kSingleSwitch || kind == FabricKind::kRailOptimized) &&
+      std::ranges::all_of(runs_, [&](const NodeRun& run) { return run.node == runs_[0].node; });
+  if (!topology.data_centers.empty())
+    for (std::int64_t i = 1; i < num_nodes_; ++i) spreads_evenly_ &= data_center_of(i) == site;
   hashes_ = num_nodes_ > 1 && switches_->hashes();
   if (num_nodes_ > 1) add_links_between_switches();
   check_links(links_);

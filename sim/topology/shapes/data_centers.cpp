@@ -114,6 +114,16 @@ class DataCentersWiring final : public SwitchWiring {
     return std::ranges::any_of(sites_, [](const Site& site) { return site.switches->hashes(); });
   }
 
+  std::shared_ptr<const SwitchWiring> with_fewer_detours() const override {
+    std::shared_ptr<DataCentersWiring> other;
+    for (std::size_t i = 0; i < sites_.size(); ++i)
+      if (auto switches = sites_[i].switches->with_fewer_detours()) {
+        if (!other) other = std::make_shared<DataCentersWiring>(*this);
+        other->sites_[i].switches = std::move(switches);
+      }
+    return other;
+  }
+
   void route(NicPort from, NicPort to, LinkId base, std::vector<LinkId>& path) const override {
     const Site &source = site_of(from), &target = site_of(to);
     if (&source == &target)
