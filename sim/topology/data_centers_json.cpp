@@ -67,6 +67,24 @@ WanLink read_wan_link(const JsonValue& value, const Topology& topology, Problems
   return link;
 }
 
+/// Returns one link for each pair of data centers that `links` joins. Traffic spreads over parallel
+/// links in proportion to their bandwidths, which therefore weight the mean latency.
+std::vector<WanLink> bundled_wan(const std::vector<WanLink>& links) {
+  std::vector<WanLink> bundles;
+  for (const WanLink& link : links) {
+    const auto bundle = std::ranges::find_if(bundles, [&](const WanLink& other) {
+      return std::minmax(link.a, link.b) == std::minmax(other.a, other.b);
+    });
+    if (bundle == bundles.end()) {
+      bundles.push_back(link);
+      continue;
+    }
+    bundle->bandwidth += link.bandwidth;
+    bundle->latency += (link.latency - bundle->latency) * (link.bandwidth / bundle->bandwidth);
+  }
+  return bundles;
+}
+
 /// Names are told apart, nodes add up, and the WAN reaches every data centre.
 void check_data_centers(const JsonValue& list, const Topology& topology, Problems& problems) {
   std::int64_t nodes = 0;
@@ -129,6 +147,7 @@ void read_data_centers(Fields& fields, Problems& problems, Topology& topology,
   if (!wan) return;
   for (const JsonValue& element : wan->elements())
     topology.wan.push_back(read_wan_link(element, topology, problems));
+  if (faultless) topology.wan = bundled_wan(topology.wan);
   if (faultless) check_wan(*list, topology, problems);
 }
 
