@@ -4,19 +4,19 @@
 #include <array>
 #include <cmath>
 #include <map>
+#include <numeric>
 
 namespace stepcast {
 namespace {
 
-/// Returns the speed of each spine switch of a pod, as a fraction of its speed without faults. A
-/// two-level fabric counts as a single pod.
-std::vector<double> spine_speeds(const FabricSpec& fabric, std::int64_t spines, std::int64_t pod,
-                                 std::int64_t plane) {
-  std::vector<double> speeds(static_cast<std::size_t>(spines), 1.0);
+/// Returns the speed of each of the `count` spines or leaves (`part`) of a pod, as a fraction of
+/// its speed without faults. A two-level fabric counts as a single pod.
+std::vector<double> switch_speeds(const FabricSpec& fabric, Fault::Part part, std::int64_t count,
+                                  std::int64_t pod, std::int64_t plane) {
+  std::vector<double> speeds(static_cast<std::size_t>(count), 1.0);
   for (const Fault& fault : fabric.faults)
-    if (fault.part == Fault::Part::kSpine && fault.plane.value_or(0) == plane &&
-        fault.index / spines == pod)
-      speeds[static_cast<std::size_t>(fault.index % spines)] *= fault.speed;
+    if (fault.part == part && fault.plane.value_or(0) == plane && fault.index / count == pod)
+      speeds[static_cast<std::size_t>(fault.index % count)] *= fault.speed;
   return speeds;
 }
 
@@ -152,7 +152,8 @@ std::int64_t uplinks_per_leaf(const FabricSpec& fabric, std::int64_t nics) {
 std::vector<double> uplink_speeds(const FabricSpec& fabric, std::int64_t nics, std::int64_t leaf,
                                   std::int64_t plane) {
   const std::int64_t pod = pod_of_leaf(fabric, nics, leaf);
-  std::vector<double> speeds = spine_speeds(fabric, uplinks_per_leaf(fabric, nics), pod, plane);
+  std::vector<double> speeds =
+      switch_speeds(fabric, Fault::Part::kSpine, uplinks_per_leaf(fabric, nics), pod, plane);
   // A fault specifies how many uplinks it affects, but not which. Give each fault different
   // uplinks, starting from the last.
   auto next = speeds.rbegin();
@@ -164,6 +165,14 @@ std::vector<double> uplink_speeds(const FabricSpec& fabric, std::int64_t nics, s
       *next++ *= fault.speed;
   }
   return speeds;
+}
+
+double global_speed(const FabricSpec& fabric, std::int64_t nics, std::int64_t group) {
+  const std::vector<double> speeds =
+      has_leaves_and_spines(fabric)
+          ? switch_speeds(fabric, Fault::Part::kSpine, uplinks_per_leaf(fabric, nics), group, 0)
+          : switch_speeds(fabric, Fault::Part::kLeaf, fabric.routers_per_group, group, 0);
+  return std::accumulate(speeds.begin(), speeds.end(), 0.0) / static_cast<double>(speeds.size());
 }
 
 void add_leaf_uplinks(const FabricSpec& fabric, std::int64_t nics, std::int64_t leaf, Vertex low,
@@ -183,7 +192,10 @@ void add_pod_uplinks(const FabricSpec& fabric, std::int64_t nics, std::int64_t p
   add_uplinks(
       fabric, {low, high, Link{LinkKind::kSpineUp, nominal}}, LinkKind::kSpineDown, uplinks,
       rounding_of(exact_uplinks(fabric, nics), spines) * rounding_of(exact, uplinks),
-      [&](std::int64_t plane) { return spine_speeds(fabric, spines, pod, plane); }, cables);
+      [&](std::int64_t plane) {
+        return switch_speeds(fabric, Fault::Part::kSpine, spines, pod, plane);
+      },
+      cables);
 }
 
 }  // namespace stepcast

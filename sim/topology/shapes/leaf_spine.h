@@ -66,6 +66,10 @@ std::int64_t uplinks_per_leaf(const FabricSpec& fabric, std::int64_t nics);
 std::vector<double> uplink_speeds(const FabricSpec& fabric, std::int64_t nics, std::int64_t leaf,
                                   std::int64_t plane);
 
+/// Returns the fraction of its global bandwidth that faults leave to a group of a dragonfly. The
+/// global cables are divided evenly among the group's routers, or its spines in a dragonfly+.
+double global_speed(const FabricSpec& fabric, std::int64_t nics, std::int64_t group);
+
 /// Appends the link from a leaf to the level above, and the link back. `nominal` is the capacity of
 /// its uplinks without faults.
 void add_leaf_uplinks(const FabricSpec& fabric, std::int64_t nics, std::int64_t leaf, Vertex low,

@@ -62,11 +62,17 @@ class SpreadDragonflyWiring final : public SwitchWiring {
                        hub(group), to_hub_, cables);
     }
     for (Cable& cable : cables) cable.link->latency = spec_.local_latency / 2.0;
-    const Link bundle{LinkKind::kPeer, spec_.global_bandwidth, spec_.global_latency,
-                      static_cast<std::uint32_t>(parts_)};
+    std::vector<double> speeds;
+    for (std::int64_t group = 0; group < groups_; ++group)
+      speeds.push_back(global_speed(spec_, nics_, group));
     for (std::int64_t from = 0; from < groups_; ++from)
-      for (std::int64_t to = 0; to < groups_; ++to)
+      for (std::int64_t to = 0; to < groups_; ++to) {
+        const double speed =
+            std::min(speeds[static_cast<std::size_t>(from)], speeds[static_cast<std::size_t>(to)]);
+        const Link bundle{LinkKind::kPeer, spec_.global_bandwidth * speed, spec_.global_latency,
+                          static_cast<std::uint32_t>(parts_)};
         if (from != to) cables.push_back({hub(from), hub(to), bundle});
+      }
     return cables;
   }
 
