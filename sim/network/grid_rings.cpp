@@ -4,6 +4,7 @@
 #include <array>
 #include <numeric>
 #include <optional>
+#include <set>
 
 #include "sim/base/error.h"
 
@@ -150,31 +151,35 @@ GridBox without_flat_sides(const GridBox& box) {
   return slim;
 }
 
-/// The box from the least to the greatest coordinates of some GPUs.
-struct Corner {
-  std::vector<std::int64_t> at;
+/// The coordinates that some GPUs have in each dimension, and the box of all their combinations.
+struct Lattice {
+  std::vector<std::vector<std::int64_t>> coordinates;
   GridBox box;
 };
-Corner box_around(const Grid& grid, std::span<const std::uint32_t> members) {
-  Corner corner;
+Lattice lattice_around(const Grid& grid, std::span<const std::uint32_t> members) {
+  Lattice lattice;
   for (std::size_t d = 0; d < grid.dims.size(); ++d) {
-    std::int64_t least = grid.dims[d], most = 0;
-    for (std::uint32_t gpu : members) {
-      least = std::min(least, grid.coordinate(gpu, d));
-      most = std::max(most, grid.coordinate(gpu, d));
-    }
-    corner.at.push_back(least);
-    corner.box.dims.push_back(most - least + 1);
-    corner.box.wraps.push_back(grid.wraps(d) && most - least + 1 == grid.dims[d]);
+    std::set<std::int64_t> used;
+    for (std::uint32_t gpu : members) used.insert(grid.coordinate(gpu, d));
+    const auto& at = lattice.coordinates.emplace_back(used.begin(), used.end());
+    std::int64_t longest_hop = 1;
+    for (std::size_t i = 1; i < at.size(); ++i)
+      longest_hop = std::max(longest_hop, at[i] - at[i - 1]);
+    lattice.box.dims.push_back(std::ssize(at));
+    lattice.box.wraps.push_back(grid.wraps(d) &&
+                                at.front() + grid.dims[d] - at.back() <= longest_hop);
   }
-  return corner;
+  return lattice;
 }
 
 /// The GPU at a place of the box.
-std::uint32_t gpu_at(const Grid& grid, const Corner& corner, std::uint32_t place) {
+std::uint32_t gpu_at(const Grid& grid, const Lattice& lattice, std::uint32_t place) {
   std::int64_t gpu = 0;
-  for (std::size_t d = 0; d < grid.dims.size(); ++d)
-    gpu += (corner.at[d] + place / stride(corner.box, d) % corner.box.dims[d]) * grid.stride(d);
+  for (std::size_t d = 0; d < grid.dims.size(); ++d) {
+    const auto index =
+        static_cast<std::size_t>(place / stride(lattice.box, d) % lattice.box.dims[d]);
+    gpu += lattice.coordinates[d][index] * grid.stride(d);
+  }
   return static_cast<std::uint32_t>(gpu);
 }
 
@@ -198,11 +203,11 @@ std::vector<Walk> grid_rings(const GridBox& full) {
 }
 
 std::vector<Walk> grid_walks(const Grid& grid, std::span<const std::uint32_t> members) {
-  const Corner corner = box_around(grid, members);
-  if (places(corner.box) == std::ssize(members)) {
-    std::vector<Walk> walks = grid_rings(corner.box);
+  const Lattice lattice = lattice_around(grid, members);
+  if (places(lattice.box) == std::ssize(members)) {
+    std::vector<Walk> walks = grid_rings(lattice.box);
     for (Walk& walk : walks)
-      for (std::uint32_t& place : walk) place = gpu_at(grid, corner, place);
+      for (std::uint32_t& place : walk) place = gpu_at(grid, lattice, place);
     return walks;
   }
   const Walk order = snake({grid.dims, std::vector<bool>(grid.dims.size(), false)});
@@ -211,7 +216,9 @@ std::vector<Walk> grid_walks(const Grid& grid, std::span<const std::uint32_t> me
   Walk walk;
   for (std::uint32_t gpu : order)
     if (is_member[gpu]) walk.push_back(gpu);
-  return {walk};
+  std::vector<Walk> walks;
+  add_both_ways(std::move(walk), walks);
+  return walks;
 }
 
 }  // namespace stepcast

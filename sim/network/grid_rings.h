@@ -25,7 +25,8 @@ struct GridBox {
 std::vector<std::vector<std::uint32_t>> grid_rings(const GridBox& box);
 
 /// The walks for some GPUs of a node in a grid (local numbers, ascending): along the box that they
-/// fill; where they fill none, one walk in the order of a snake over the whole grid.
+/// fill, which may skip rows and columns; where they fill none, both ways along a snake over the
+/// whole grid.
 std::vector<std::vector<std::uint32_t>> grid_walks(const Grid& grid,
                                                    std::span<const std::uint32_t> members);
 

@@ -118,7 +118,7 @@ TEST(GridRings, AnyOtherGroupIsVisitedInTheOrderOfASnake) {
   const Grid grid{{4, 4}, true};
   const std::vector<std::uint32_t> members = {0, 5, 6, 15};
   const std::vector<Walk> walks = grid_walks(grid, members);
-  ASSERT_EQ(walks.size(), 1u);
+  ASSERT_EQ(walks.size(), 2u);
   EXPECT_EQ(std::set<std::uint32_t>(walks[0].begin(), walks[0].end()),
             std::set<std::uint32_t>(members.begin(), members.end()));
 }
