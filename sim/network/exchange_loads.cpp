@@ -3,6 +3,9 @@
 #include <algorithm>
 #include <cmath>
 #include <limits>
+#include <map>
+#include <numbers>
+#include <numeric>
 #include <utility>
 
 namespace stepcast {
@@ -10,16 +13,47 @@ namespace {
 
 constexpr std::size_t kMaxShifts = 16;    // of an exchange, sampled evenly among all of them
 constexpr std::size_t kManyShifts = 128;  // where flows do not spread evenly
+constexpr std::size_t kMostUnsampledNodes = 64;
 /// How much slower than the links whole weights may make an exchange.
 constexpr double kTolerance = 1e-3;
 
-/// Up to `most` of 1 .. n-1, evenly spread.
+/// Up to `most` of 1 .. n-1, one from each of as many equal ranges. The position within the range
+/// varies, because a fixed stride can match a period of the network and miss whole sets of links.
 std::vector<std::size_t> shifts_of(std::size_t n, std::size_t most) {
   std::vector<std::size_t> shifts;
   if (n < 2) return shifts;
   const std::size_t count = std::min(n - 1, most);
-  for (std::size_t i = 0; i < count; ++i) shifts.push_back(1 + i * (n - 1) / count);
+  for (std::size_t i = 0; i < count; ++i) {
+    const std::size_t first = i * (n - 1) / count, width = (i + 1) * (n - 1) / count - first;
+    const auto turn = static_cast<std::size_t>(static_cast<double>(i * width) * std::numbers::phi);
+    shifts.push_back(1 + first + turn % width);
+  }
   return shifts;
+}
+
+/// Counts the messages between all `members` of a grid whose first GPU is `first`, and returns the
+/// longest latency. Routes cross one dimension after another, so the leg in dimension d depends
+/// only on the sender's coordinates from d on and the receiver's up to d. Each leg is routed once.
+Seconds count_grid_legs(const Grid& grid, std::int64_t first,
+                        const std::vector<std::uint32_t>& members, LinkCounter& counter) {
+  Seconds latency{};
+  for (std::size_t d = 0; d < grid.dims.size(); ++d) {
+    const std::int64_t stride = grid.stride(d), span = stride * grid.dims[d];
+    std::map<std::int64_t, std::uint32_t> senders, receivers;
+    for (const std::uint32_t gpu : members) {
+      ++senders[(gpu - first) % span];
+      ++receivers[(gpu - first) / stride * stride];
+    }
+    Seconds longest{};
+    for (const auto& [low, sending] : senders)
+      for (const auto& [high, receiving] : receivers) {
+        const auto from = static_cast<std::uint32_t>(first + high / span * span + low);
+        const auto to = static_cast<std::uint32_t>(first + high + low % stride);
+        longest = std::max(longest, counter.add_route(from, to, sending * receiving));
+      }
+    latency += longest;
+  }
+  return latency;
 }
 
 /// One exchange, counted message by message.
@@ -34,7 +68,8 @@ class Exchange {
     }
     pxn_ = has_pxn(fabric, nodes.front().front());
     local_ = shifts_of(largest_, most_shifts);
-    remote_ = shifts_of(nodes.size(), most_shifts);
+    remote_ =
+        shifts_of(nodes.size(), nodes.size() <= kMostUnsampledNodes ? kManyShifts : most_shifts);
     count_local();
     count_remote();
   }
@@ -81,14 +116,24 @@ class Exchange {
   /// Messages inside nodes, and with PXN the first hop of those that leave: as many to every local
   /// rank as there are nodes.
   void count_local() {
-    LinkCounter counter(fabric_);
-    for (const std::size_t shift : local_)
-      for (const auto& members : nodes_)
+    LinkCounter counter(fabric_), exact(fabric_);
+    for (const auto& members : nodes_) {
+      const std::int64_t node = fabric_.node_of(members.front());
+      const auto grid = local_.size() + 1 < largest_ ? fabric_.grid_of(node) : std::nullopt;
+      if (grid && std::cmp_less_equal(std::ranges::max(grid->dims), kManyShifts)) {
+        latency_ =
+            std::max(latency_, count_grid_legs(*grid, fabric_.first_gpu_of(node), members, exact));
+        continue;
+      }
+      for (const std::size_t shift : local_)
         for (std::size_t i = 0; i < members.size(); ++i)
           if (shift < members.size())
             latency_ = std::max(
                 latency_, counter.add_route(members[i], members[(i + shift) % members.size()]));
-    add(counter, static_cast<double>(pxn_ ? nodes_.size() : 1) * static_cast<double>(largest_ - 1) /
+    }
+    const auto times = static_cast<double>(pxn_ ? nodes_.size() : 1);
+    add(exact, times);
+    add(counter, times * static_cast<double>(largest_ - 1) /
                      static_cast<double>(std::max<std::size_t>(1, local_.size())));
   }
 
@@ -97,10 +142,16 @@ class Exchange {
   void count_remote() {
     LinkCounter counter(fabric_);
     const std::size_t count = nodes_.size();
+    // Shifts follow the cluster's order, so that the sample does not depend on the order of ranks.
+    std::vector<std::size_t> order(count);
+    std::iota(order.begin(), order.end(), std::size_t{0});
+    std::ranges::sort(order, {}, [&](std::size_t node) {
+      return fabric_.place_of(fabric_.node_of(nodes_[node].front()));
+    });
     for (const std::size_t shift : remote_)
       for (std::size_t node = 0; node < count; ++node) {
-        const std::vector<std::uint32_t>& own = nodes_[node];
-        const std::vector<std::uint32_t>& peers = nodes_[(node + shift) % count];
+        const std::vector<std::uint32_t>& own = nodes_[order[node]];
+        const std::vector<std::uint32_t>& peers = nodes_[order[(node + shift) % count]];
         const std::size_t ways = pxn_ ? 1 : own.size();
         for (std::size_t i = 0; i < peers.size(); ++i)
           for (std::size_t way = 0; way < ways; ++way) {

@@ -119,6 +119,10 @@ class Fabric {
   std::int64_t num_nodes() const { return num_nodes_; }
   std::int64_t gpus_per_node() const { return most_gpus_per_node_; }  ///< of the fullest node
   std::int64_t node_of(std::int64_t gpu) const { return seat_of(gpu).node; }
+  /// Returns the index in the cluster of one of the job's nodes.
+  std::int64_t place_of(std::int64_t node) const {
+    return place_of_node_.empty() ? node : place_of_node_[static_cast<std::size_t>(node)];
+  }
   std::int64_t first_gpu_of(std::int64_t node) const;
   const Node& node(std::int64_t node) const { return runs_[run_of_node(node)].node; }
   std::optional<Grid> grid_of(std::int64_t node) const;  ///< nothing where there is a switch
@@ -210,9 +214,6 @@ class Fabric {
   void slow_down_nic(std::int64_t node, std::int64_t nic, double speed);
   void lift_limit(std::string_view level);
   void add_fewer_detours();
-  std::int64_t place_of(std::int64_t node) const {
-    return place_of_node_.empty() ? node : place_of_node_[static_cast<std::size_t>(node)];
-  }
   std::size_t run_of_node(std::int64_t node) const;
   Place place_of_node(std::int64_t node) const;
   std::vector<Wire> wires_of_node(std::int64_t node) const;
