@@ -141,6 +141,7 @@ class Exchange {
   /// one.
   void count_remote() {
     LinkCounter counter(fabric_);
+    std::vector<LinkId> path;
     const std::size_t count = nodes_.size();
     // Shifts follow the cluster's order, so that the sample does not depend on the order of ranks.
     std::vector<std::size_t> order(count);
@@ -155,9 +156,11 @@ class Exchange {
         const std::size_t ways = pxn_ ? 1 : own.size();
         for (std::size_t i = 0; i < peers.size(); ++i)
           for (std::size_t way = 0; way < ways; ++way) {
-            const Seconds latency =
-                counter.add_route(own[(i + way) % own.size()], peers[i],
-                                  static_cast<std::uint32_t>(own.size() / ways));
+            path.clear();
+            fabric_.route(own[(i + way) % own.size()], peers[i], path);
+            drop_relays(fabric_, path);
+            counter.add_path(path, static_cast<std::uint32_t>(own.size() / ways));
+            const Seconds latency = fabric_.latency_of(path);
             latency_ = std::max(latency_, latency);
             sum_of_remote_ += latency;
             ++remote_ways_;
@@ -201,6 +204,15 @@ double bandwidth_of(const Fabric& fabric, const LinkWeights& weights, std::size_
 
 bool has_pxn(const Fabric& fabric, std::uint32_t gpu) {
   return fabric.node(fabric.node_of(gpu)).intra != IntraNode::kPcie;
+}
+
+void drop_relays(const Fabric& fabric, std::vector<LinkId>& path) {
+  std::size_t kept = 0, repeats = 0;
+  for (const LinkId link : path) {
+    repeats = kept > 0 && path[kept - 1] == link ? repeats + 1 : 0;
+    if (repeats == 0 || repeats < fabric.links()[link].parts) path[kept++] = link;
+  }
+  path.resize(kept);
 }
 
 ExchangeLoads find_exchange_loads(const Fabric& fabric,

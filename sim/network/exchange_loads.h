@@ -13,6 +13,11 @@ namespace stepcast {
 /// Whether messages of this GPU may leave through the NIC of another one.
 bool has_pxn(const Fabric& fabric, std::uint32_t gpu);
 
+/// Removes from `path` the load of relays inside a dragonfly's group, which is every repetition of
+/// a link beyond its Link::parts. An all-to-all fills the direct cables between its routers
+/// instead.
+void drop_relays(const Fabric& fabric, std::vector<LinkId>& path);
+
 struct ExchangeLoads {
   /// Unit: one rank's messages to one peer after the other; to those outside its node, where there
   /// are any.

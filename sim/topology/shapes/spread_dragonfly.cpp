@@ -9,6 +9,11 @@
 // - the direct bundle and detours through groups that hold no nodes of the job;
 // - the direct bundle and detours through all groups.
 // Valiant routing uses only detours. A flow is spread over at most kMaxWays routes.
+//
+// Inside a group, traffic beyond the one cable between two routers is relayed by a third router.
+// If k of the R routers each send to one other, a router gets its direct cable, R - k routes over
+// idle routers and half of the k - 2 over busy ones: R - k / 2 cables instead of R - 1. Routes load
+// the links to the hub by that ratio more. An all-to-all needs no relays (drop_relays()).
 #include <algorithm>
 
 #include "sim/topology/shapes/leaf_spine.h"
@@ -17,6 +22,8 @@ namespace stepcast {
 namespace {
 
 constexpr std::int64_t kMaxWays = 32;
+/// The load of relayed traffic is rounded up to one part in this many of a flow.
+constexpr std::int64_t kRelayParts = 8;
 
 // The links and routes of an adaptive dragonfly. Link 2 * (g * routers + r) leads from router r of
 // group g to the group's hub, and the next link is its reverse. The cable bundles between groups
@@ -36,6 +43,12 @@ class SpreadDragonflyWiring final : public SwitchWiring {
     const auto groups_of = [&](std::int64_t nodes) {
       return (router_map_.count_leaves(std::max<std::int64_t>(nodes, 1)) - 1) / routers_ + 1;
     };
+    busy_routers_ = router_map_.count_leaves(std::max<std::int64_t>(ports.nodes, 1));
+    // Relays matter only if a router's NICs can fill R / 2 cables.
+    if (!has_spines() && routers_ > 2 &&
+        ports.nic_bandwidth * static_cast<double>(2 * router_map_.nics_per_leaf()) >
+            fabric.local_bandwidth * static_cast<double>(routers_))
+      local_parts_ = kRelayParts;
     with_nodes_ = groups_of(ports.nodes);
     groups_ = std::min(std::max(groups_of(ports.built_nodes), with_nodes_), with_nodes_ + kMaxWays);
     detours_ = groups_ > 2 ? Detours::kAll : Detours::kNone;
@@ -61,7 +74,10 @@ class SpreadDragonflyWiring final : public SwitchWiring {
       add_leaf_uplinks(spec_, nics_, router, {VertexKind::kLeaf, group, router % routers_},
                        hub(group), to_hub_, cables);
     }
-    for (Cable& cable : cables) cable.link->latency = spec_.local_latency / 2.0;
+    for (Cable& cable : cables) {
+      cable.link->latency = spec_.local_latency / 2.0;
+      cable.link->parts = static_cast<std::uint32_t>(local_parts_);
+    }
     std::vector<double> speeds;
     for (std::int64_t group = 0; group < groups_; ++group)
       speeds.push_back(global_speed(spec_, nics_, group));
@@ -79,9 +95,11 @@ class SpreadDragonflyWiring final : public SwitchWiring {
   void route(NicPort from, NicPort to, LinkId base, std::vector<LinkId>& path) const override {
     const Router source = router_of(from), goal = router_of(to);
     if (source.group == goal.group && source.index == goal.index) return;
-    path.push_back(base + up(source));
+    const std::size_t parts =
+        source.group == goal.group ? parts_with_relays(goal.group) : local_parts_;
+    path.insert(path.end(), parts, base + up(source));
     cross(source.group, goal.group, from.node + from.nic, base, path);
-    path.push_back(base + up(goal) + 1);
+    path.insert(path.end(), parts, base + up(goal) + 1);
   }
 
   std::shared_ptr<const SwitchWiring> with_fewer_detours() const override {
@@ -96,13 +114,13 @@ class SpreadDragonflyWiring final : public SwitchWiring {
   std::vector<Vertex> gateways() const override { return {hub(0)}; }
   void route_to_gateway(NicPort from, LinkId base, std::vector<LinkId>& path) const override {
     const Router source = router_of(from);
-    path.push_back(base + up(source));
+    path.insert(path.end(), local_parts_, base + up(source));
     cross(source.group, 0, from.node + from.nic, base, path);
   }
   void route_from_gateway(NicPort to, LinkId base, std::vector<LinkId>& path) const override {
     const Router goal = router_of(to);
     cross(0, goal.group, to.node + to.nic, base, path);
-    path.push_back(base + up(goal) + 1);
+    path.insert(path.end(), local_parts_, base + up(goal) + 1);
   }
 
  private:
@@ -125,6 +143,14 @@ class SpreadDragonflyWiring final : public SwitchWiring {
   LinkId bundle(std::int64_t from, std::int64_t to) const {
     const std::int64_t first = 2 * with_nodes_ * routers_ + from * (groups_ - 1);
     return static_cast<LinkId>(first + (to > from ? to - 1 : to));
+  }
+
+  /// Returns how often a route inside `group` lists each of its two links.
+  std::size_t parts_with_relays(std::int64_t group) const {
+    if (local_parts_ == 1) return 1;
+    const std::int64_t busy = std::min(routers_, busy_routers_ - group * routers_);
+    return static_cast<std::size_t>((2 * kRelayParts * (routers_ - 1) - 1) / (2 * routers_ - busy) +
+                                    1);
   }
 
   /// Appends the links from group `from` to group `to`. Each detour carries one of the `parts_`
@@ -158,6 +184,8 @@ class SpreadDragonflyWiring final : public SwitchWiring {
   /// Whether flows use the direct cables between two groups, besides detours through other groups.
   bool straight_on_ = false;
   std::int64_t parts_ = 1;
+  std::size_t local_parts_ = 1;    ///< Link::parts of the links to and from a hub
+  std::int64_t busy_routers_ = 0;  ///< the number of routers up to the job's last node
 };
 
 }  // namespace
