@@ -34,6 +34,7 @@ std::vector<std::size_t> shifts_of(std::size_t n, std::size_t most) {
 /// Counts the messages between all `members` of a grid whose first GPU is `first`, and returns the
 /// longest latency. Routes cross one dimension after another, so the leg in dimension d depends
 /// only on the sender's coordinates from d on and the receiver's up to d. Each leg is routed once.
+/// A HammingMesh crosses them in reverse order, which only swaps the loads of the two directions.
 Seconds count_grid_legs(const Grid& grid, std::int64_t first,
                         const std::vector<std::uint32_t>& members, LinkCounter& counter) {
   Seconds latency{};

@@ -103,6 +103,7 @@ ScheduleLoads find_switch_loads(const Fabric& fabric, const GroupGeometry& group
       if (way.kind != (up ? CollectiveKind::kAllGather : CollectiveKind::kReduceScatter))
         counter.add_path(tree.links(up), 1);
   loads.links = counter.take();
+  for (LinkWeight& use : loads.links) use.weight *= fabric.links()[use.link].parts;
   for (const LinkWeight& use : group.ring_links())
     if (!is_inter_node(fabric.links()[use.link].kind)) loads.links.push_back(use);
   std::sort(loads.links.begin(), loads.links.end(),

@@ -93,21 +93,24 @@ bool is_between_switches(LinkKind kind) {
   return is_inter_node(kind) && kind != LinkKind::kNicUp && kind != LinkKind::kNicDown;
 }
 
-/// Links of one kind and capacity all weigh as much as the busiest.
+/// Links of one kind, capacity and number of parts all weigh as much as the busiest.
 void level(const Fabric& fabric, LinkWeights& weights) {
   struct Busiest {
     LinkKind kind{};
     BytesPerSec capacity;
-    std::uint32_t weight = 0;
+    std::uint32_t parts = 1, weight = 0;
   };
   std::vector<Busiest> busiest;  // There are few kinds.
   std::vector<std::uint32_t> kind_of_use(weights.size());
   for (std::size_t use = 0; use < weights.size(); ++use) {
     const Link& link = fabric.links()[weights[use].link];
     auto known = busiest.begin();
-    while (known != busiest.end() && (known->kind != link.kind || known->capacity != link.capacity))
+    while (known != busiest.end() &&
+           (known->kind != link.kind || known->capacity != link.capacity ||
+            known->parts != link.parts))
       ++known;
-    if (known == busiest.end()) known = busiest.insert(known, {link.kind, link.capacity});
+    if (known == busiest.end())
+      known = busiest.insert(known, {link.kind, link.capacity, link.parts});
     known->weight = std::max(known->weight, weights[use].weight);
     kind_of_use[use] = static_cast<std::uint32_t>(known - busiest.begin());
   }
