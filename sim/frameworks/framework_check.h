@@ -74,10 +74,6 @@ class FrameworkCheck {
 /// Returns whether DeepEP 1, which assumes 8 ranks on each host, can connect an expert group.
 bool has_deepep_hosts(const Scenario& scenario, const Plan& plan);
 
-/// The number of GPUs per compute tray. An NVSwitch node of the topology with more than 16 GPUs
-/// (the size of a DGX-2) is assumed to be a rack of such trays, and each tray is a separate host.
-inline constexpr std::int64_t kTrayGpus = 4;
-
 /// Returns whether the hosts of `topology` communicate through sockets, without RDMA.
 inline bool uses_sockets(const Topology& topology) {
   return topology.network_profile.starts_with("nccl-tcp");

@@ -47,9 +47,11 @@ CollisionModel::Traffic traffic_of(const Fabric& fabric, const GroupGeometry& gr
       return {&group.tree_links(), static_cast<double>(std::min(far_nodes, kMaxTreePeers)),
               kRingChannelsPerNic};
     case kAllToAll: {
-      // With NCCL's PXN, data changes rails over NVLink, so a NIC sends only to NICs on its own
-      // rail.
-      const int rails = has_pxn(fabric, group.rail(0, 0)) ? 1 : group.num_rails();
+      // With NCCL's PXN, data changes rails inside its host, so a NIC sends to one NIC per host.
+      std::vector<std::uint32_t> first_node = group.members();
+      first_node.resize(group.ranks_of_nodes().front());
+      const int rails =
+          std::min(group.num_rails(), static_cast<int>(relay_sets(fabric, first_node).size()));
       return {&group.all_to_all_links(), static_cast<double>(far_nodes * rails),
               message_channels()};
     }

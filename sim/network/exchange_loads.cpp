@@ -31,11 +31,13 @@ class Exchange {
     for (const auto& node : nodes) {
       largest_ = std::max(largest_, node.size());
       ranks_ += node.size();
+      relays_.push_back(relay_sets(fabric, node));
+      pxn_ = pxn_ && relays_.back().size() == 1;
     }
-    pxn_ = has_pxn(fabric, nodes.front().front());
     local_ = shifts_of(largest_, most_shifts);
     remote_ = shifts_of(nodes.size(), most_shifts);
     count_local();
+    if (!pxn_ && nodes.size() > 1) count_relays();
     count_remote();
   }
 
@@ -92,28 +94,40 @@ class Exchange {
                      static_cast<double>(std::max<std::size_t>(1, local_.size())));
   }
 
-  /// From rail to rail, for every rank of the sender's node; without PXN from every rank to every
-  /// one.
+  /// Counts the first hop of the messages that leave nodes of several relay sets.
+  void count_relays() {
+    LinkCounter counter(fabric_);
+    for (std::size_t node = 0; node < nodes_.size(); ++node)
+      for (const auto& set : relays_[node]) {
+        const auto each = static_cast<std::uint32_t>(
+            (ranks_ - nodes_[node].size() + set.size() - 1) / set.size());
+        for (const std::uint32_t from : set)
+          for (const std::uint32_t relay : set) counter.add_route(from, relay, each);
+      }
+    add(counter, 1);
+  }
+
+  /// Counts the messages between nodes. One GPU of a relay set sends all those for one receiver.
   void count_remote() {
     LinkCounter counter(fabric_);
     const std::size_t count = nodes_.size();
-    for (const std::size_t shift : remote_)
+    const double times = static_cast<double>(count - 1) /
+                         static_cast<double>(std::max<std::size_t>(1, remote_.size()));
+    for (const std::size_t shift : remote_) {
       for (std::size_t node = 0; node < count; ++node) {
-        const std::vector<std::uint32_t>& own = nodes_[node];
         const std::vector<std::uint32_t>& peers = nodes_[(node + shift) % count];
-        const std::size_t ways = pxn_ ? 1 : own.size();
         for (std::size_t i = 0; i < peers.size(); ++i)
-          for (std::size_t way = 0; way < ways; ++way) {
-            const Seconds latency =
-                counter.add_route(own[(i + way) % own.size()], peers[i],
-                                  static_cast<std::uint32_t>(own.size() / ways));
+          for (const auto& set : relays_[node]) {
+            const Seconds latency = counter.add_route(set[i % set.size()], peers[i],
+                                                      static_cast<std::uint32_t>(set.size()));
             latency_ = std::max(latency_, latency);
             sum_of_remote_ += latency;
             ++remote_ways_;
           }
       }
-    add(counter, static_cast<double>(count - 1) /
-                     static_cast<double>(std::max<std::size_t>(1, remote_.size())));
+      if (!pxn_) add(counter, times);  // The routes of all shifts would take too much memory.
+    }
+    add(counter, times);
   }
 
   void add(LinkCounter& counter, double times) {
@@ -132,7 +146,8 @@ class Exchange {
 
   const Fabric& fabric_;
   const std::vector<std::vector<std::uint32_t>>& nodes_;
-  bool pxn_ = true;
+  std::vector<std::vector<std::span<const std::uint32_t>>> relays_;  // by node
+  bool pxn_ = true;                                                  // Each node is one relay set.
   std::size_t largest_ = 0, ranks_ = 0;
   std::vector<std::size_t> local_, remote_;
   std::vector<Load> loads_;  // by ascending link
@@ -150,6 +165,21 @@ double bandwidth_of(const Fabric& fabric, const LinkWeights& weights, std::size_
 
 bool has_pxn(const Fabric& fabric, std::uint32_t gpu) {
   return fabric.node(fabric.node_of(gpu)).intra != IntraNode::kPcie;
+}
+
+std::vector<std::span<const std::uint32_t>> relay_sets(const Fabric& fabric,
+                                                       std::span<const std::uint32_t> members) {
+  const std::int64_t node = fabric.node_of(members.front()), first = fabric.first_gpu_of(node);
+  const std::int64_t size =
+      has_pxn(fabric, members.front()) ? gpus_sharing_nics(fabric.node(node)) : 1;
+  std::vector<std::span<const std::uint32_t>> sets;
+  for (auto begin = members.begin(); begin != members.end();) {
+    const auto end =
+        std::lower_bound(begin, members.end(), *begin + size - (*begin - first) % size);
+    sets.emplace_back(begin, end);
+    begin = end;
+  }
+  return sets;
 }
 
 ExchangeLoads find_exchange_loads(const Fabric& fabric,

@@ -1,9 +1,10 @@
 // What an exchange of every rank with every other one loads. Between nodes a message first goes
-// over NVLink to the GPU on its receiver's rail (NCCL's PXN), so rails meet only themselves; GPUs
-// on PCIe send over their own NICs. Messages inside nodes go beside those between them.
+// over NVLink to its host's GPU on the receiver's rail (NCCL's PXN), so rails meet only themselves;
+// GPUs on PCIe send over their own NICs. Messages inside nodes go beside those between them.
 #pragma once
 
 #include <cstdint>
+#include <span>
 #include <vector>
 
 #include "sim/network/link_weights.h"
@@ -12,6 +13,11 @@ namespace stepcast {
 
 /// Whether messages of this GPU may leave through the NIC of another one.
 bool has_pxn(const Fabric& fabric, std::uint32_t gpu);
+
+/// Splits a group's ascending GPUs of one node into the sets that relay each other's messages: one
+/// set per host with PXN, and one per GPU without it.
+std::vector<std::span<const std::uint32_t>> relay_sets(const Fabric& fabric,
+                                                       std::span<const std::uint32_t> members);
 
 struct ExchangeLoads {
   /// Unit: one rank's messages to one peer after the other; to those outside its node, where there

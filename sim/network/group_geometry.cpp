@@ -103,6 +103,15 @@ Seconds chain_latency(const Fabric& fabric, const std::vector<std::uint32_t>& me
   return fabric.latency_of(path);
 }
 
+/// Returns whether rings leave a rack through the NIC of their last GPU. They can leave through the
+/// NIC by which they entered only if its host has a second member, at which NCCL ends the ring.
+bool leaves_at_last_gpu(const Fabric& fabric, const std::vector<std::uint32_t>& members) {
+  const Node& node = fabric.node(fabric.node_of(members.front()));
+  return gpus_sharing_nics(node) < node.gpus && node.dead_nics == 0 &&
+         std::ranges::any_of(relay_sets(fabric, members),
+                             [](const auto& set) { return set.size() == 1; });
+}
+
 }  // namespace
 
 GroupGeometry::GroupGeometry(const Fabric& fabric, std::span<const std::uint32_t> gpus,
@@ -346,11 +355,13 @@ void GroupGeometry::route_over(const Fabric& fabric, int channel, std::uint32_t 
   std::uint32_t out = rails_[source][c % rails_[source].size()];
   std::uint32_t in = rails_[target][c % rails_[target].size()];
   if (on_rail_of_receiver) {
-    if (!has_pxn(fabric, from)) return fabric.route(from, to, path);
     const std::vector<std::uint32_t>& peers = nodes_[target];
     const auto index = std::find(peers.begin(), peers.end(), to) - peers.begin();
-    out = nodes_[source][static_cast<std::size_t>(index) % nodes_[source].size()];
+    for (const auto& set : relay_sets(fabric, nodes_[source]))
+      if (set.front() <= from) out = set[static_cast<std::size_t>(index) % set.size()];
     in = to;
+  } else if (is_in_racks_ && leaves_at_last_gpu(fabric, nodes_[source])) {
+    out = from;
   }
   fabric.route(from, out, path);
   fabric.route(out, in, path);
@@ -374,9 +385,12 @@ void GroupGeometry::load_rings(const Fabric& fabric) {
     }
     if (nodes_.size() == 1) continue;
     const std::size_t next = (node + 1) % nodes_.size();
+    const std::vector<std::uint32_t>& own = nodes_[node];
+    const bool from_last = is_in_racks_ && leaves_at_last_gpu(fabric, own);
     for (std::size_t c = 0; c < channels; ++c) {
-      const Seconds hop = counter.add_route(rails_[node][c % rails_[node].size()],
-                                            rails_[next][c % rails_[next].size()]);
+      std::uint32_t out = rails_[node][c % rails_[node].size()];
+      if (from_last) out = out == own.front() ? own.back() : *(std::ranges::find(own, out) - 1);
+      const Seconds hop = counter.add_route(out, rails_[next][c % rails_[next].size()]);
       longest_ring_hop_ = std::max(longest_ring_hop_, hop);
       latencies[c].add(hop);
     }

@@ -257,13 +257,45 @@ void Fabric::route_on_rail(std::int64_t from, std::int64_t to, std::int64_t rail
   route_between_nodes(seat_of(from), rail, seat_of(to), rail, path);
 }
 
+/// Returns a working NIC in the host of `gpu` that the switches join to the peer's NIC.
+std::optional<std::int64_t> Fabric::nic_reaching(const Seat& gpu, const Seat& peer,
+                                                 std::int64_t peer_nic) const {
+  const Node& own = runs_[gpu.run].node;
+  const std::int64_t count = nics_per_host(own), first = gpu.local / gpus_sharing_nics(own) * count;
+  for (std::int64_t i = 0; i < count; ++i) {
+    const std::int64_t nic = first + (peer_nic + i) % count;
+    if (nic < own.nics &&
+        switches_->joins({place_of(gpu.node), nic}, {place_of(peer.node), peer_nic}))
+      return nic;
+  }
+  return std::nullopt;
+}
+
+[[gnu::noinline]] void Fabric::take_common_rail(const Seat& from, std::int64_t& from_nic,
+                                                const Seat& to, std::int64_t& to_nic) const {
+  if (const auto out = nic_reaching(from, to, to_nic))
+    from_nic = *out;
+  else if (const auto in = nic_reaching(to, from, from_nic))
+    to_nic = *in;
+  else
+    throw Error(
+        ErrorKind::kInfeasible,
+        "GPU " + std::to_string(first_gpu_of(from.node) + from.local) + " cannot reach GPU " +
+            std::to_string(first_gpu_of(to.node) + to.local) +
+            ": their hosts share no rail of the rail_only fabric, and NCCL changes rails (PXN) "
+            "only within a host of " +
+            counted(gpus_sharing_nics(runs_[from.run].node), "GPU") +
+            "; set topology.fabric.kind to rail_optimized, or topology.fabric.rails to at most " +
+            std::to_string(nics_per_host(runs_[from.run].node)));
+}
+
 [[gnu::flatten]] void Fabric::route_between_nodes(const Seat& from, std::int64_t from_nic,
                                                   const Seat& to, std::int64_t to_nic,
                                                   std::vector<LinkId>& path) const {
   const NodeRun &source = runs_[from.run], &target = runs_[to.run];
   const std::int64_t out = place_of(from.node), in = place_of(to.node);
   if (!switches_->joins({out, from_nic}, {in, to_nic}))
-    from_nic = to_nic = to_nic < source.node.nics ? to_nic : from_nic;
+    take_common_rail(from, from_nic, to, to_nic);
   source.wiring->route_to_nic(from.local, from_nic, from.base, path);
   if (num_slots(source.node) > 0)
     path.push_back(from.base + source.first_slot_link() +

@@ -150,8 +150,8 @@ class Fabric {
 
   /// Appends the links from GPU `from` to GPU `to` in order. Between nodes the path leaves and
   /// enters through the NICs of `from` and `to` themselves, unless the fabric does not join these
-  /// two: then it leaves through the NIC of `from`'s node that stands where `to`'s does. from == to
-  /// appends nothing.
+  /// two: then it takes another NIC of `from`'s host, or else of `to`'s. Throws Error(kInfeasible)
+  /// if that does not help. from == to appends nothing.
   void route(std::int64_t from, std::int64_t to, std::vector<LinkId>& path) const;
   /// The path of a message that enters and leaves its nodes through NIC `rail` of either side. A
   /// GPU that has another NIC hands over to the GPU that has this one, as NCCL's PXN does. Within a
@@ -217,6 +217,10 @@ class Fabric {
   Place place_of_node(std::int64_t node) const;
   std::vector<Wire> wires_of_node(std::int64_t node) const;
   std::vector<Wire> wires_between_switches() const;
+  std::optional<std::int64_t> nic_reaching(const Seat& gpu, const Seat& peer,
+                                           std::int64_t peer_nic) const;
+  void take_common_rail(const Seat& from, std::int64_t& from_nic, const Seat& to,
+                        std::int64_t& to_nic) const;
   void route_between_nodes(const Seat& from, std::int64_t from_nic, const Seat& to,
                            std::int64_t to_nic, std::vector<LinkId>& path) const;
 

@@ -284,6 +284,19 @@ constexpr std::int64_t nic_of(const Node& node, std::int64_t gpu) {
 }
 /// Returns whether the node is an NVLink domain of several hosts, such as a rack of GB200.
 constexpr bool spans_hosts(const Node& node) { return node.installed_gpus() > 16; }
+/// The number of GPUs per compute tray. An NVSwitch node that spans_hosts() is assumed to be a rack
+/// of such trays, and each tray is a separate host.
+inline constexpr std::int64_t kTrayGpus = 4;
+/// Returns how many consecutive GPUs can use each other's NICs: those of one host (NCCL's PXN,
+/// src/graph/paths.cc). A node with fewer NICs than trays counts as one host.
+constexpr std::int64_t gpus_sharing_nics(const Node& node) {
+  const bool has_trays = spans_hosts(node) && node.intra == IntraNode::kNvswitch &&
+                         node.installed_nics() * kTrayGpus >= node.installed_gpus();
+  return has_trays ? kTrayGpus : node.installed_gpus();
+}
+constexpr std::int64_t nics_per_host(const Node& node) {
+  return gpus_sharing_nics(node) * node.installed_nics() / node.installed_gpus();
+}
 /// The first GPU that uses NIC `nic`: other GPUs reach that NIC through it.
 constexpr std::int64_t owner_of_nic(const Node& node, std::int64_t nic) {
   return nic * node.installed_gpus() / node.installed_nics();

@@ -1,7 +1,7 @@
 // A rail-only network [Wang et al., Rail-only: a low-cost high-performance network for training
 // LLMs with trillion parameters, 2024]: each rail is one non-blocking switch, or has
 // leaves and spines (clos.cpp), and nothing joins the rails. What has to change rails does so over
-// NVLink before it leaves its node, as NCCL's PXN does.
+// NVLink before it leaves its host, as NCCL's PXN does.
 #include <algorithm>
 
 #include "sim/topology/shapes/leaf_spine.h"

@@ -61,8 +61,10 @@ class DesignList {
   bool fits_one_switch(std::int64_t rails) const {
     return nics_on_rail(rails) * cables_per_nic_ <= radix_;
   }
+  /// Returns whether every GPU reaches every rail through NVLink and a NIC of its own host.
   bool allows_rail_only(std::int64_t rails) const {
-    return rails > 1 && site_.own().node.intra != IntraNode::kPcie;
+    const Node& node = site_.own().node;
+    return rails > 1 && rails <= nics_per_host(node) && node.intra != IntraNode::kPcie;
   }
   /// Returns whether to generate dragonfly designs. They are skipped with ECMP routing, several
   /// planes or a reduced uplink efficiency, which the topology format does not support for

@@ -37,14 +37,17 @@ std::int64_t read_nvlink_domain(const Topology& topology, const std::string& val
 }
 
 /// Adds the overrides that preserve the number of rails (where possible) and the number of NICs per
-/// leaf when the number of NICs per node changes from `old_nics` to `nics`.
+/// leaf when the number of NICs per node changes from `old_nics` to that of `node`.
 void keep_fabric(NetworkEdit& edit, const FabricSpec& fabric, std::int64_t old_nics,
-                 std::int64_t nics) {
+                 const Node& node) {
+  const std::int64_t nics = node.nics;
   const LeafMap leaves(fabric, old_nics);
   if (fabric.kind == FabricKind::kRailOptimized || fabric.kind == FabricKind::kRailOnly ||
       fabric.rails > 0) {
     // A node's NICs are spread evenly over the rails, so the number of rails must divide `nics`.
-    const std::int64_t rails = std::gcd(leaves.rails(), nics);
+    // In a rail-only fabric, every host also needs a NIC on every rail.
+    std::int64_t rails = std::gcd(leaves.rails(), nics);
+    if (fabric.kind == FabricKind::kRailOnly) rails = std::gcd(rails, nics_per_host(node));
     if (rails != LeafMap(fabric, nics).rails()) edit.set("fabric.rails", rails);
   }
   if (has_leaves_and_spines(fabric) || fabric.kind == FabricKind::kDragonfly)
@@ -86,7 +89,7 @@ void regroup_nodes(NetworkEdit& edit, const std::string& value) {
   scale("node.host_power", node.host_power.value(), " W");
   scale("node.host_memory", static_cast<double>(node.host_memory.value()) / 1e9, " GB");
   scale("node.host_memory_bandwidth", node.host_memory_bandwidth.value() / 1e9, " GB/s");
-  keep_fabric(edit, topology.fabric, node.installed_nics(), nics);
+  keep_fabric(edit, topology.fabric, node.installed_nics(), {.gpus = gpus, .nics = nics});
 }
 
 void follow_server_price(NetworkEdit& edit) {
