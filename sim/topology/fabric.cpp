@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <cmath>
+#include <numeric>
 
 #include "sim/base/plain_text.h"
 #include "sim/topology/faults.h"
@@ -102,6 +103,25 @@ void add_slots(const Node& node, std::int64_t group, LinkId first, std::vector<W
   }
 }
 
+/// Where NICs outnumber GPUs, every transfer between nodes consists of equal stripes, as many as
+/// load all NICs evenly: 4 for 6 GPUs with 8 NICs. The links between nodes count in these parts.
+void divide_into_stripes(const std::vector<NodeGroup>& groups, std::vector<Link>& links) {
+  std::int64_t stripes = 1;
+  for (const NodeGroup& group : groups) {
+    const std::int64_t nics = group.node.installed_nics(), gpus = group.node.installed_gpus();
+    if (nics > gpus) stripes = std::lcm(stripes, nics / std::gcd(nics, gpus));
+  }
+  if (stripes == 1) return;
+  for (Link& link : links)
+    if (link.kind >= LinkKind::kSlotUp) link.parts *= static_cast<std::uint32_t>(stripes);
+}
+
+std::int64_t nic_of_stripe(const Node& node, std::int64_t gpu, std::int64_t stripe,
+                           std::int64_t stripes) {
+  return (gpu * stripes + stripe) * node.installed_nics() / (node.installed_gpus() * stripes) %
+         node.nics;
+}
+
 }  // namespace
 
 Fabric::Fabric(const Topology& topology, std::int64_t num_gpus)
@@ -123,6 +143,7 @@ Fabric::Fabric(const Topology& topology, std::int64_t num_gpus)
                      topology.fabric.kind == FabricKind::kRailOptimized);
   hashes_ = num_nodes_ > 1 && switches_->hashes();
   if (num_nodes_ > 1) add_links_between_switches();
+  divide_into_stripes(nodes.groups, links_);
   check_links(links_);
   if (!topology.unlimited_level.empty()) lift_limit(topology.unlimited_level);
   has_latency_ =
@@ -294,19 +315,30 @@ std::optional<std::int64_t> Fabric::nic_reaching(const Seat& gpu, const Seat& pe
                                                   std::vector<LinkId>& path) const {
   const NodeRun &source = runs_[from.run], &target = runs_[to.run];
   const std::int64_t out = place_of(from.node), in = place_of(to.node);
-  if (!switches_->joins({out, from_nic}, {in, to_nic}))
-    take_common_rail(from, from_nic, to, to_nic);
-  source.wiring->route_to_nic(from.local, from_nic, from.base, path);
-  if (num_slots(source.node) > 0)
-    path.push_back(from.base + source.first_slot_link() +
-                   static_cast<LinkId>(2 * (from_nic / source.node.nics_per_slot)));
-  path.push_back(from.base + source.first_nic_link + static_cast<LinkId>(2 * from_nic));
-  switches_->route({out, from_nic}, {in, to_nic}, first_switch_link_, path);
-  path.push_back(to.base + target.first_nic_link + static_cast<LinkId>(2 * to_nic + 1));
-  if (num_slots(target.node) > 0)
-    path.push_back(to.base + target.first_slot_link() +
-                   static_cast<LinkId>(2 * (to_nic / target.node.nics_per_slot) + 1));
-  target.wiring->route_from_nic(to_nic, to.local, to.base, path);
+  const std::int64_t stripes = links_[from.base + source.first_nic_link].parts;
+  std::int64_t entry = to_nic;
+  for (std::int64_t stripe = 0; stripe < stripes; ++stripe) {
+    if (stripe > 0) {
+      from_nic = nic_of_stripe(source.node, from.local, stripe, stripes);
+      to_nic = nic_of_stripe(target.node, to.local, stripe, stripes);
+    }
+    if (!switches_->joins({out, from_nic}, {in, to_nic}))
+      take_common_rail(from, from_nic, to, to_nic);
+    if (stripe == 0) {  // Inside the nodes, the whole transfer takes the path of its first stripe.
+      source.wiring->route_to_nic(from.local, from_nic, from.base, path);
+      entry = to_nic;
+    }
+    if (num_slots(source.node) > 0)
+      path.push_back(from.base + source.first_slot_link() +
+                     static_cast<LinkId>(2 * (from_nic / source.node.nics_per_slot)));
+    path.push_back(from.base + source.first_nic_link + static_cast<LinkId>(2 * from_nic));
+    switches_->route({out, from_nic}, {in, to_nic}, first_switch_link_, path);
+    path.push_back(to.base + target.first_nic_link + static_cast<LinkId>(2 * to_nic + 1));
+    if (num_slots(target.node) > 0)
+      path.push_back(to.base + target.first_slot_link() +
+                     static_cast<LinkId>(2 * (to_nic / target.node.nics_per_slot) + 1));
+  }
+  target.wiring->route_from_nic(entry, to.local, to.base, path);
 }
 
 std::vector<Wire> Fabric::wires_of_node(std::int64_t node) const {

@@ -151,7 +151,8 @@ class Fabric {
   /// Appends the links from GPU `from` to GPU `to` in order. Between nodes the path leaves and
   /// enters through the NICs of `from` and `to` themselves, unless the fabric does not join these
   /// two: then it takes another NIC of `from`'s host, or else of `to`'s. Throws Error(kInfeasible)
-  /// if that does not help. from == to appends nothing.
+  /// if that does not help. from == to appends nothing. Where NICs outnumber GPUs, the links
+  /// between the nodes are listed stripe by stripe (Link::parts).
   void route(std::int64_t from, std::int64_t to, std::vector<LinkId>& path) const;
   /// The path of a message that enters and leaves its nodes through NIC `rail` of either side. A
   /// GPU that has another NIC hands over to the GPU that has this one, as NCCL's PXN does. Within a

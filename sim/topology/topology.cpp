@@ -65,7 +65,7 @@ Topology placed(Topology topology, std::vector<std::int64_t> nodes) {
 
 Node with_gpus_in_use(Node node, std::int64_t gpus) {
   const std::int64_t all_gpus = node.installed_gpus(), working_nics = node.nics + node.idle_nics;
-  const std::int64_t nic_of_last_gpu = (gpus - 1) * node.installed_nics() / all_gpus;
+  const std::int64_t nic_of_last_gpu = last_nic_of(node, gpus - 1);
   node.gpus = gpus;
   node.idle_gpus = all_gpus - gpus;
   node.nics = std::min(working_nics, nic_of_last_gpu + 1);

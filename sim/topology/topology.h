@@ -277,10 +277,14 @@ Topology placed(Topology topology, std::vector<std::int64_t> nodes);
 /// Returns an NVSwitch node as a job sees it that uses only its first `gpus` GPUs and their NICs.
 Node with_gpus_in_use(Node node, std::int64_t gpus);
 
-/// The NIC that a GPU of a node uses, both counted from 0 within the node; -1 without NICs. GPUs of
-/// dead NICs share the first ones.
+/// The first NIC that a GPU of a node uses, both counted from 0 within the node; -1 without NICs.
+/// GPUs of dead NICs share the first ones.
 constexpr std::int64_t nic_of(const Node& node, std::int64_t gpu) {
   return node.nics == 0 ? -1 : gpu * node.installed_nics() / node.installed_gpus() % node.nics;
+}
+/// Returns the last NIC of a GPU as if none were dead. A GPU has several if NICs outnumber GPUs.
+constexpr std::int64_t last_nic_of(const Node& node, std::int64_t gpu) {
+  return ((gpu + 1) * node.installed_nics() - 1) / node.installed_gpus();
 }
 /// Returns whether the node is an NVLink domain of several hosts, such as a rack of GB200.
 constexpr bool spans_hosts(const Node& node) { return node.installed_gpus() > 16; }

@@ -3,6 +3,7 @@
 #include "sim/topology/topology_json.h"
 
 #include <algorithm>
+#include <numeric>
 #include <optional>
 #include <utility>
 
@@ -20,9 +21,11 @@ constexpr BytesPerSec kFastestLink{1e15};
 constexpr Seconds kLongestLatency{10};  // to the moon and back takes a quarter of it
 // In one NVLink domain; grids of chips may be larger.
 constexpr std::int64_t kMostGpusOfSwitch = 1024;
+// A route between nodes lists its links once per stripe.
+constexpr std::int64_t kMostNicStripes = 16;
 
-/// Each GPU belongs to one NIC, and each NIC to equally many GPUs unless some are dead. More NICs
-/// than half of the GPUs can only be what is left of one for each.
+/// With fewer NICs than GPUs, each NIC serves equally many GPUs unless some are dead. A number
+/// between half of the GPUs and all of them can only be what is left of one for each.
 void read_nics(Fields& fields, const Faultless& faultless, Node& node) {
   const std::int64_t built = fields.integer("nics", {.min = 0, .max = kMostGpusPerNode});
   const std::string found = "= " + std::to_string(built);
@@ -33,10 +36,14 @@ void read_nics(Fields& fields, const Faultless& faultless, Node& node) {
   if (node.dead_nics > 0 && node.nics < 1)
     fields.reject("dead_nics", "= " + std::to_string(node.dead_nics) +
                                    " must leave one of the nics " + found + " alive");
+  else if (built / std::gcd(built, node.gpus) > kMostNicStripes && built > node.gpus)
+    fields.reject(
+        "nics",
+        found + " is not supported with gpus = " + gpus +
+            ": NICs must divide into equal sets of at most " + std::to_string(kMostNicStripes) +
+            " that serve whole GPUs; give several NICs as one with the sum of their bandwidths");
   else if (built > node.gpus)
-    fields.reject("nics",
-                  found + " must not exceed gpus = " + gpus +
-                      "; give several NICs of one GPU as one with the sum of their bandwidths");
+    return;
   else if (built > 0 && node.gpus % built != 0 && 2 * built > node.gpus)
     node.dead_nics += node.gpus - built;
   else if (built > 0 && node.gpus % built != 0)

@@ -67,7 +67,7 @@ namespace {
 /// Most nodes have a NIC for each GPU, which spares every route four divisions.
 bool uses_nic(const Node& node, std::int64_t gpu, std::int64_t nic) {
   const bool has_own = gpu < node.nics && node.installed_nics() == node.installed_gpus();
-  return (has_own ? gpu : nic_of(node, gpu)) == nic;
+  return has_own ? gpu == nic : nic_of(node, gpu) == nic || owner_of_nic(node, nic) == gpu;
 }
 
 }  // namespace
@@ -86,9 +86,13 @@ void NodeWiring::add_own_nics(std::vector<Cable>& cables) const {
   if (node_.nics == 0) return;
   for (std::int64_t i = 0; i < node_.gpus; ++i) {
     const Vertex gpu{VertexKind::kGpu, 0, i};
-    const Vertex nic{VertexKind::kNic, 0, nic_of(node_, i)};
-    cables.push_back({gpu, nic, {}});
-    cables.push_back({nic, gpu, {}});
+    const std::int64_t first = i * node_.installed_nics() / node_.installed_gpus();
+    for (std::int64_t n = first; n <= std::min(last_nic_of(node_, i), first + node_.nics - 1);
+         ++n) {
+      const Vertex nic{VertexKind::kNic, 0, n % node_.nics};
+      cables.push_back({gpu, nic, {}});
+      cables.push_back({nic, gpu, {}});
+    }
   }
 }
 

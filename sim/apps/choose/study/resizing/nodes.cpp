@@ -26,7 +26,8 @@ std::int64_t read_nvlink_domain(const Topology& topology, const std::string& val
       !topology.data_centers.empty() || node.nics == 0)
     throw refuse("needs one data center of equal nvswitch nodes with NICs, unlike topology \"" +
                  topology.name + "\"; write a topology file for each size");
-  const std::int64_t step = node.installed_gpus() / node.installed_nics();
+  const std::int64_t step =
+      node.installed_gpus() / std::gcd(node.installed_gpus(), node.installed_nics());
   std::int64_t gpus = 0;
   const auto [end, error] = std::from_chars(value.data(), value.data() + value.size(), gpus);
   if (error != std::errc() || end != value.data() + value.size() || gpus < 1 ||
@@ -78,7 +79,7 @@ void regroup_nodes(NetworkEdit& edit, const std::string& value) {
   const Node& node = topology.node;
   const std::int64_t gpus = read_nvlink_domain(topology, value);
   if (gpus == node.installed_gpus()) return;
-  const std::int64_t nics = gpus / (node.installed_gpus() / node.installed_nics());
+  const std::int64_t nics = gpus * node.installed_nics() / node.installed_gpus();
   edit.set("node.gpus", gpus);
   edit.set("node.nics", nics);
   edit.set("num_nodes", divided_up(topology.num_nodes * node.installed_gpus(), gpus));
