@@ -59,7 +59,21 @@ void read_slots(Fields& fields, Problems& problems, Node& node) {
   node.nics_per_slot = fields.integer("nics_per_slot", {.min = 1, .max = kMostGpusPerNode}, 1);
 }
 
-Node read_node(JsonValue value, Problems& problems) {
+/// Gives NICs slots as fast as the GPU's PCIe link, if the file states none and these limit them.
+/// The NICs of one GPU share that link, unless the GPU has a faster one to its host, as with Grace.
+void assume_slots(Node& node, const Device& device) {
+  const BytesPerSec pcie = device.capabilities().pcie_bandwidth;
+  if (node.nics < 1 || node.gpus < 1 || node.slot_bandwidth > BytesPerSec{} ||
+      pcie == BytesPerSec{})
+    return;
+  const std::int64_t sharing =
+      node.host_link > pcie ? 1 : std::max<std::int64_t>(1, node.installed_nics() / node.gpus);
+  if (node.nic_bandwidth * static_cast<double>(sharing) <= pcie) return;
+  node.slot_bandwidth = pcie;
+  node.nics_per_slot = sharing;
+}
+
+Node read_node(JsonValue value, const Device& device, Problems& problems) {
   const Faultless faultless(problems);
   Fields fields(std::move(value), problems);
   Node node;
@@ -76,6 +90,7 @@ Node read_node(JsonValue value, Problems& problems) {
   node.host_memory = fields.quantity<Bytes>("host_memory", node.host_memory);
   node.host_memory_bandwidth =
       fields.quantity<BytesPerSec>("host_memory_bandwidth", node.host_memory_bandwidth);
+  assume_slots(node, device);
 
   const Faultless shape_known(problems);
   const NodeShape& shape = node_shapes()[fields.choice("intra", names_of(node_shapes()))];
@@ -135,7 +150,8 @@ NodeGroup read_group(const JsonValue& value, const Topology& topology, Problems&
       .device = topology.device,
       .device_profile = name_of_profile(fields, "device_profile", topology.device_profile)};
   if (fields.has("device")) group.device = read_named_device(fields, problems, find_device);
-  if (const auto node = fields.required_child("node")) group.node = read_node(*node, problems);
+  if (const auto node = fields.required_child("node"))
+    group.node = read_node(*node, group.device, problems);
   if (fields.has("price_per_gpu_hour"))
     group.price_per_gpu_hour = fields.quantity<DollarsPerHour>("price_per_gpu_hour", true);
   fields.finish();
@@ -163,7 +179,8 @@ void read_nodes(Fields& fields, Problems& problems, Topology& topology,
     return read_groups(*groups, topology, problems, find_device);
   }
   topology.num_nodes = fields.integer("num_nodes", {.min = 1, .max = kMostNodes});
-  if (const auto node = fields.required_child("node")) topology.node = read_node(*node, problems);
+  if (const auto node = fields.required_child("node"))
+    topology.node = read_node(*node, topology.device, problems);
 }
 
 void check_size(Fields& fields, const Topology& topology) {

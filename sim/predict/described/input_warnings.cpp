@@ -118,10 +118,16 @@ class TopologyWarnings {
     if (node.intra == IntraNode::kPcie && node.intra_bandwidth > slot * kRounding)
       add("implausible_bandwidth", path + ".intra_bandwidth",
           "= " + to_text(node.intra_bandwidth) + slot_of(gpu, slot));
-    if (node.nics > 0 && node.nic_bandwidth > slot * kRounding)
+    if (node.nics > 0 && node.slot_bandwidth <= slot &&
+        node.nic_bandwidth *
+                static_cast<double>(node.slot_bandwidth == slot ? node.nics_per_slot : 1) >
+            slot)
       add("implausible_bandwidth", path + ".nic_bandwidth",
-          "= " + to_text(node.nic_bandwidth) + slot_of(gpu, slot) +
-              "; NIC speeds are quoted in bits, such as \"400 Gb/s\", and B is a byte");
+          "= " + to_text(node.nic_bandwidth) +
+              (node.nics_per_slot > 1 ? " x " + counted(node.nics_per_slot, "NIC") : "") +
+              slot_of(gpu, slot) +
+              ", so the slot limits it; set slot_bandwidth if the slot is faster, or check the "
+              "unit (B is a byte, b a bit)");
   }
 
   static std::string slot_of(const std::string& gpu, BytesPerSec slot) {
