@@ -76,6 +76,9 @@ std::optional<Choice> best_choice(const GroupGeometry& group, const NetworkProfi
     if (!allowed.algorithms.contains(algorithm)) continue;
     for (Protocol protocol : {Protocol::kSimple, Protocol::kLl128, Protocol::kLl}) {
       if (!allowed.protocols.contains(protocol)) continue;
+      if (protocol == Protocol::kLl128 && !group.enables_ll128() &&
+          allowed.protocols == kUsualProtocols)
+        continue;
       if (!has_way(group, profile, kind, algorithm, protocol)) continue;
       const HashSlowdown slowdown = collisions.of(group, group.links_of(kind, algorithm), outcome);
       const CollectiveTiming timing =

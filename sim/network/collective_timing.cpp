@@ -209,8 +209,9 @@ CollectiveTiming tree_timing(const GroupGeometry& group, const NetworkProfile& p
       .fill = protocol == Protocol::kSimple ? profile.tree_fill : profile.tree_ll_fill};
 }
 
+/// The profile describes one generation. Older GPUs in the group disable NVLS as they do LL128.
 bool nvls_available(const GroupGeometry& group, const NetworkProfile& profile) {
-  return profile.nvls_efficiency > 0 && group.has_switch() &&
+  return profile.nvls_efficiency > 0 && group.has_switch() && group.enables_ll128() &&
          group.ranks_per_node() >= profile.nvls_min_ranks;
 }
 

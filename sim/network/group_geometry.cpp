@@ -125,6 +125,7 @@ GroupGeometry::GroupGeometry(const Fabric& fabric, std::span<const std::uint32_t
   load_trees(fabric);
   if (all_to_all && gpus.size() > 1)
     exchange_ = find_exchange_loads(fabric, nodes_, nodes_.size() == 1 && !has_switch_);
+  apply_nccl_conditions(fabric);  // For an exchange, a PCIe switch is as good as an NVSwitch.
   if (fabric.has_latency()) find_tree_latency(fabric);
   for (const ScheduledWay& way : ways)
     schedules_.push_back(way.algorithm == Algorithm::kSharp
@@ -407,6 +408,32 @@ void GroupGeometry::load_rings(const Fabric& fabric) {
                 });
   intra_bandwidth_ = num_channels_ * least_share(fabric, ring_links_, false);
   inter_bandwidth_ = num_channels_ * least_share(fabric, ring_links_, true);
+}
+
+/// LL128 needs NVLink between the GPUs of a node, no CPU between a GPU and its NIC, and GPUs that
+/// are either equal and at least Volta, or all at least Hopper (NCCL's src/graph/tuning.cc).
+void GroupGeometry::apply_nccl_conditions(const Fabric& fabric) {
+  int oldest = std::numeric_limits<int>::max(), newest = 0;
+  std::vector<LinkId> path;
+  for (const auto& walks : walks_) {
+    const std::vector<std::uint32_t>& walk = walks.front();
+    const std::int64_t node = fabric.node_of(walk.front());
+    const int capability = fabric.compute_capability(node);
+    oldest = std::min(oldest, capability);
+    newest = std::max(newest, capability);
+    const IntraNode intra = fabric.node(node).intra;
+    if (intra != IntraNode::kNvswitch) has_switch_ = false;
+    if (intra == IntraNode::kPcie)
+      for (std::size_t i = 0; i < walk.size(); ++i)
+        fabric.route(walk[i], walk[(i + 1) % walk.size()], path);
+  }
+  const auto is_bridge = [&](LinkId link) { return fabric.links()[link].kind == LinkKind::kMesh; };
+  const auto is_cpu = [&](const LinkWeight& use) {
+    return fabric.links()[use.link].kind == LinkKind::kHost;
+  };
+  enables_ll128_ = (newest == 0 || oldest >= (oldest == newest ? 70 : 90)) &&
+                   std::ranges::all_of(path, is_bridge) &&
+                   std::ranges::none_of(ring_links_, is_cpu);
 }
 
 /// In-switch reduction passes a GPU's NVLink once each way, and the same trees between nodes.

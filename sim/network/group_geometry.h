@@ -68,6 +68,8 @@ class GroupGeometry {
   int num_rails() const { return num_rails_; }       ///< NICs in use, of the node with fewest
   bool has_switch() const { return has_switch_; }    ///< an NVSwitch joins the ranks of a node
   bool is_in_racks() const { return is_in_racks_; }  ///< Its first node spans_hosts().
+  /// Returns whether NCCL considers LL128 if NCCL_PROTO is not set.
+  bool enables_ll128() const { return enables_ll128_; }
 
   /// For message_level.h: the GPUs of channel `channel` in ring order, and the links of a message
   /// from one to the other, appended. Between nodes it leaves and enters through the channel's
@@ -147,6 +149,7 @@ class GroupGeometry {
   void load_rings(const Fabric& fabric);
   void load_trees(const Fabric& fabric);
   void find_tree_latency(const Fabric& fabric);
+  void apply_nccl_conditions(const Fabric& fabric);
   void take_better(GroupGeometry other);
   void route_over(const Fabric& fabric, int channel, std::uint32_t from, std::uint32_t to,
                   bool on_rail_of_receiver, std::vector<LinkId>& path) const;
@@ -156,7 +159,7 @@ class GroupGeometry {
   int ranks_per_node_ = 0;
   int num_channels_ = 1;
   int num_rails_ = 1;
-  bool has_switch_ = false, is_in_racks_ = false;
+  bool has_switch_ = false, is_in_racks_ = false, enables_ll128_ = true;
   /// Of rings and trees, and of exchanges: which Fabric::fewer_detours() they take, of 0 the first.
   int detours_left_out_ = 0, detours_left_out_of_exchange_ = 0;
   std::vector<std::vector<std::uint32_t>> nodes_;  ///< GPUs by node, ascending inside a node

@@ -195,6 +195,7 @@ void Fabric::add_runs(const std::vector<NodeGroup>& groups) {
     NodeRun& run = runs_.emplace_back();
     run.node = group.node;
     run.wiring = node_shape(group.node.intra).wire(group.node);
+    run.compute_capability = static_cast<int>(group.device.cuda_features().compute_capability);
     run.first_node = num_nodes_;
     run.first_gpu = gpus;
     num_nodes_ += group.num_nodes;

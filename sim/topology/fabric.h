@@ -121,6 +121,10 @@ class Fabric {
   std::int64_t node_of(std::int64_t gpu) const { return seat_of(gpu).node; }
   std::int64_t first_gpu_of(std::int64_t node) const;
   const Node& node(std::int64_t node) const { return runs_[run_of_node(node)].node; }
+  /// Returns 90 for a node of sm_90 GPUs, and 0 for devices without CUDA.
+  int compute_capability(std::int64_t node) const {
+    return runs_[run_of_node(node)].compute_capability;
+  }
   std::optional<Grid> grid_of(std::int64_t node) const;  ///< nothing where there is a switch
   std::int64_t data_center_of(std::int64_t node) const;  ///< 0 where there is but one
   const std::string& generation() const { return generation_; }  ///< of the first node's GPUs
@@ -184,6 +188,7 @@ class Fabric {
     LinkId first_link = 0;
     LinkId links_per_node = 0;
     LinkId first_nic_link = 0;  ///< within a node
+    int compute_capability = 0;
     LinkId first_slot_link() const {
       return first_nic_link - static_cast<LinkId>(2 * num_slots(node));
     }
