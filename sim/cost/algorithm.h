@@ -44,8 +44,9 @@ using ProtocolSet = EnumSet<Protocol>;
 
 /// What the library chooses from when nothing is prescribed. The others have not been measured
 /// widely enough to be held against these, and need switches or shapes of their own.
-inline constexpr AlgorithmSet kUsualAlgorithms{Algorithm::kRing, Algorithm::kTree, Algorithm::kNvls,
-                                               Algorithm::kNvlsTree, Algorithm::kPairwise};
+inline constexpr AlgorithmSet kUsualAlgorithms{Algorithm::kRing, Algorithm::kTree,
+                                               Algorithm::kNvls, Algorithm::kNvlsTree,
+                                               Algorithm::kPat,  Algorithm::kPairwise};
 inline constexpr ProtocolSet kUsualProtocols{Protocol::kLl, Protocol::kLl128, Protocol::kSimple};
 
 constexpr std::string_view name_of(Protocol protocol) {

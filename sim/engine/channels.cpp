@@ -296,6 +296,7 @@ const std::vector<std::uint32_t>& FoldedChannels::path(std::uint32_t channel_cla
   if (kind == CollectiveKind::kSendRecv) return shift_paths_[channel_class];
   if (kind == CollectiveKind::kAllReduce && !server_paths_[channel_class].empty())
     return server_paths_[channel_class];
+  if (algorithm == Algorithm::kPat) algorithm = Algorithm::kRing;  // They have the same loads.
   if (!is_scheduled(algorithm)) return paths_[channel_class][static_cast<std::size_t>(algorithm)];
   static const std::vector<std::uint32_t> kClosedForm;
   if (classes_[channel_class].closed_form) return kClosedForm;
@@ -320,7 +321,7 @@ void FoldedChannels::find_paths() {
     }
     const GroupGeometry& geometry = channels_.geometry[classes_[id].channel];
     for (const Algorithm algorithm : kAllAlgorithms)
-      if (!is_scheduled(algorithm))
+      if (!is_scheduled(algorithm) && algorithm != Algorithm::kPat)
         paths_[id][static_cast<std::size_t>(algorithm)] =
             folder.fold(geometry.links_of(algorithm), members);
     if (geometry.shift()) shift_paths_[id] = folder.fold(geometry.shift()->links, members);

@@ -23,6 +23,7 @@ double unit_bytes(const GroupGeometry& group, CollectiveKind kind, double size,
     return size / loads->chunks * loads->chunks_per_unit;
   switch (algorithm) {
     case Algorithm::kRing:
+    case Algorithm::kPat:
       return ring_bytes(group, kind, size) / group.num_channels();
     case Algorithm::kTree:
     case Algorithm::kNvls:
@@ -50,7 +51,7 @@ double idle_rate(const GroupGeometry& group, const NetworkProfile& profile, Coll
     return std::min(intra * group.all_to_all_intra_bandwidth(),
                     inter * group.all_to_all_inter_bandwidth()) /
            group.all_to_all_peers_at_once();
-  if (algorithm == Algorithm::kRing)
+  if (algorithm == Algorithm::kRing || algorithm == Algorithm::kPat)
     return std::min(intra * group.intra_bandwidth(), inter * group.inter_bandwidth()) /
            group.num_channels();
   const double nvlink =
@@ -74,6 +75,7 @@ std::optional<Choice> best_choice(const GroupGeometry& group, const NetworkProfi
   std::optional<Choice> best;
   for (Algorithm algorithm : kAllAlgorithms) {
     if (!allowed.algorithms.contains(algorithm)) continue;
+    if (algorithm == Algorithm::kPat && !group.enables_pat() && best) continue;
     for (Protocol protocol : {Protocol::kSimple, Protocol::kLl128, Protocol::kLl}) {
       if (!allowed.protocols.contains(protocol)) continue;
       if (protocol == Protocol::kLl128 && !group.enables_ll128() &&
@@ -169,6 +171,8 @@ std::string known_ways(const GroupGeometry& group, const NetworkProfile& profile
 /// " (...)"; empty where there is nothing to say.
 std::string reason_against(const GroupGeometry& group, const NetworkProfile& profile,
                            CollectiveKind kind, AlgorithmSet asked_for) {
+  if (asked_for == AlgorithmSet{Algorithm::kPat} && group.ranks_per_node() > 1)
+    return " (it requires one GPU per node)";
   for (const Algorithm algorithm : kAllAlgorithms) {
     const ScheduleLoads* loads = group.schedule(kind, algorithm);
     if (!asked_for.contains(algorithm) || loads == nullptr) continue;

@@ -175,6 +175,21 @@ CollectiveTiming ring_timing(const GroupGeometry& group, const NetworkProfile& p
           .step_fill = protocol == Protocol::kSimple ? profile.ring_fill : profile.ring_ll_fill};
 }
 
+double pat_rounds(const GroupGeometry& group) { return std::ceil(doublings(group.num_nodes())); }
+
+/// Parallel aggregated trees take one hop per round. The time per rank and the fraction of the
+/// ring's bandwidth are those of NCCL's tuner (src/graph/tuning.cc).
+CollectiveTiming pat_timing(const GroupGeometry& group, const NetworkProfile& profile,
+                            CollectiveKind kind, double size, double slowdown) {
+  constexpr double kSecondsPerRank = 2.8e-6;
+  CollectiveTiming timing =
+      ring_timing(group, profile, kind, size, Protocol::kSimple, slowdown * group.pat_slowdown());
+  timing.hops = pat_rounds(group) * ring_hops(group, profile, Protocol::kSimple, size).inter +
+                group.num_ranks() * std::max(kSecondsPerRank, pace_of(group, profile));
+  timing.transfer /= kPatShareOfRing;
+  return timing;
+}
+
 /// Algorithm bandwidth of a double tree, by what it loads (tree_loads.h). NCCL bounds it by
 /// channel, and there is one channel for each NIC (tuning.cc, perChMaxTreeBws). Trees between
 /// NVLink domains of several hosts fill their NICs instead (NCCL issue 1801).
@@ -356,6 +371,9 @@ bool has_way(const GroupGeometry& group, const NetworkProfile& profile, Collecti
     case Algorithm::kNvlsTree:
       return kind == CollectiveKind::kAllReduce && protocol == Protocol::kSimple &&
              group.num_nodes() > 1 && nvls_available(group, profile);
+    case Algorithm::kPat:
+      return (kind == CollectiveKind::kAllGather || kind == CollectiveKind::kReduceScatter) &&
+             protocol == Protocol::kSimple && group.ranks_per_node() == 1;
     case Algorithm::kPairwise:
       return protocol == Protocol::kSimple;
     default:
@@ -377,6 +395,8 @@ CollectiveTiming timing_without_flight(const GroupGeometry& group, const Network
     case Algorithm::kNvls:
     case Algorithm::kNvlsTree:
       return nvls_timing(group, profile, size, slowdown);
+    case Algorithm::kPat:
+      return pat_timing(group, profile, kind, size, slowdown);
     case Algorithm::kSharp:
       return sharp_timing(group, profile, kind, size);
     default:
@@ -391,6 +411,7 @@ double flight_time(const GroupGeometry& group, CollectiveKind kind, Algorithm al
   if (algorithm == Algorithm::kPairwise) return group.pair_latency().value();
   if (algorithm == Algorithm::kRing)
     return ring_shape(kind).steps_per_rank * group.ring_latency().value();
+  if (algorithm == Algorithm::kPat) return pat_rounds(group) * group.longest_ring_hop().value();
   return 2 * group.tree_latency().value();
 }
 

@@ -2,6 +2,7 @@
 #include "sim/network/group_geometry.h"
 
 #include <algorithm>
+#include <bit>
 #include <cmath>
 #include <iterator>
 #include <limits>
@@ -180,6 +181,7 @@ void GroupGeometry::take_better(GroupGeometry other) {
 const LinkWeights& GroupGeometry::links_of(Algorithm algorithm) const {
   switch (algorithm) {
     case Algorithm::kRing:
+    case Algorithm::kPat:
       return ring_links_;
     case Algorithm::kTree:
       return tree_links_;
@@ -434,6 +436,16 @@ void GroupGeometry::apply_nccl_conditions(const Fabric& fabric) {
   enables_ll128_ = (newest == 0 || oldest >= (oldest == newest ? 70 : 90)) &&
                    std::ranges::all_of(path, is_bridge) &&
                    std::ranges::none_of(ring_links_, is_cpu);
+  if (ranks_per_node_ > 1 || num_ranks_ == 1) return;
+  enables_pat_ = oldest >= 60;
+  // Each round of PAT sends at most half of the buffer across a cut that a ring crosses once.
+  const double crossings = static_cast<double>(std::bit_width(nodes_.size() - 1)) * num_ranks_ /
+                           (2.0 * (num_ranks_ - 1));
+  for (const LinkWeight& use : ring_links_)
+    if (const Link& link = fabric.links()[use.link]; link.kind > LinkKind::kNicDown)
+      pat_slowdown_ =
+          std::max(pat_slowdown_, static_cast<float>(crossings * inter_bandwidth_ * use.weight /
+                                                     (num_channels_ * link.rate_of_part())));
 }
 
 /// In-switch reduction passes a GPU's NVLink once each way, and the same trees between nodes.

@@ -70,6 +70,10 @@ class GroupGeometry {
   bool is_in_racks() const { return is_in_racks_; }  ///< Its first node spans_hosts().
   /// Returns whether NCCL considers LL128 if NCCL_PROTO is not set.
   bool enables_ll128() const { return enables_ll128_; }
+  /// Returns whether NCCL considers PAT: for one CUDA GPU per node, from Pascal on.
+  bool enables_pat() const { return enables_pat_; }
+  /// Returns the factor by which the links between switches slow PAT more than a ring.
+  double pat_slowdown() const { return pat_slowdown_; }
 
   /// For message_level.h: the GPUs of channel `channel` in ring order, and the links of a message
   /// from one to the other, appended. Between nodes it leaves and enters through the channel's
@@ -159,7 +163,7 @@ class GroupGeometry {
   int ranks_per_node_ = 0;
   int num_channels_ = 1;
   int num_rails_ = 1;
-  bool has_switch_ = false, is_in_racks_ = false, enables_ll128_ = true;
+  bool has_switch_ = false, is_in_racks_ = false, enables_ll128_ = true, enables_pat_ = false;
   /// Of rings and trees, and of exchanges: which Fabric::fewer_detours() they take, of 0 the first.
   int detours_left_out_ = 0, detours_left_out_of_exchange_ = 0;
   std::vector<std::vector<std::uint32_t>> nodes_;  ///< GPUs by node, ascending inside a node
@@ -171,6 +175,7 @@ class GroupGeometry {
   double intra_bandwidth_ = 0, inter_bandwidth_ = 0;
   TreeLoads trees_;
   int halves_per_tree_unit_ = 2;
+  float pat_slowdown_ = 1;
   LinkWeights ring_links_, tree_links_, nvls_links_;
   ExchangeLoads exchange_;
   std::vector<ScheduleLoads> schedules_;

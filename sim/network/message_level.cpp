@@ -48,9 +48,9 @@ CollectiveSchedule schedule_of(const GroupGeometry& group, CollectiveKind kind,
                                       std::max(kFewestTreePieces, pieces / 2));
       return ring_all_reduce(ranks);
     case CollectiveKind::kAllGather:
-      return ring_all_gather(ranks);
+      return algorithm == Algorithm::kPat ? pat_all_gather(ranks) : ring_all_gather(ranks);
     case CollectiveKind::kReduceScatter:
-      return ring_reduce_scatter(ranks);
+      return algorithm == Algorithm::kPat ? pat_reduce_scatter(ranks) : ring_reduce_scatter(ranks);
     case CollectiveKind::kBroadcast:
       return ring_broadcast(ranks, pieces);
     case CollectiveKind::kReduce:
@@ -85,7 +85,8 @@ HopCosts hop_costs(const GroupGeometry& group, const NetworkProfile& profile, co
   return {.base = costs.base.value(),
           .intra = hops.intra,
           .inter = hops.inter,
-          .efficiency = std::min(1.0, tree ? costs.tree_efficiency : costs.ring_efficiency)};
+          .efficiency = std::min(1.0, tree ? costs.tree_efficiency : costs.ring_efficiency) *
+                        (algorithm == Algorithm::kPat ? kPatShareOfRing : 1)};
 }
 
 }  // namespace

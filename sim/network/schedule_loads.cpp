@@ -44,9 +44,6 @@ std::string refusal_of(const GroupGeometry& group, ScheduledWay way, const Group
     return "it is simulated transfer by transfer, for at most " + std::to_string(kMostRanks) +
            " GPUs";
   switch (way.algorithm) {
-    case Algorithm::kPat:
-      // NCCL 2.23 brought it for communicators of one GPU per node.
-      return group.ranks_per_node() == 1 ? "" : "it requires one GPU per node";
     case Algorithm::kHalvingDoubling:
       return has_full_nodes(group) && std::has_single_bit(shape.ranks)
                  ? ""

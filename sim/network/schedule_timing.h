@@ -5,7 +5,6 @@
 //
 //   halving_doubling  2 log2 n hops, 2 S (1 - 1/g) / b + 2 S (1/g - 1/n) / B
 //   hierarchical      2 (g-1) + 2 (N-1) hops, 2 S (g-1)/g / b + 2 S (N-1)/n / B
-//   pat               ceil(log2 n) hops, S (n-1)/n / B
 //   torus             2 d (a-1) hops, 2 S (n-1)/n over all 2 d links of a GPU
 //
 // all_gather and reduce_scatter take half of an all_reduce. No measurement stands behind it: it

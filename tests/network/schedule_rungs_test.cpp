@@ -90,14 +90,15 @@ TEST(ScheduleTiming, HierarchicalMeetsTheTextbook) {
               64e-3 + 44e-6, 1e-10);
 }
 
-TEST(ScheduleTiming, PatMeetsTheTextbook) {
+TEST(ScheduleTiming, PatHasTheCostsOfNcclsTuner) {
   // 6 nodes of one rank, 1.5 GB: 1.5 * 5/6 = 1.25 GB at 25 GB/s, 50 ms, and 3 hops of 5 us.
+  // The tuner expects 3/4 of that bandwidth, and 2.8 us per rank.
   const Fabric fabric(nvswitch_cluster({.nodes = 6}), 48);
   for (CollectiveKind kind : {CollectiveKind::kAllGather, CollectiveKind::kReduceScatter})
     EXPECT_NEAR(plan_of(fabric, gpus(6, 8), forced(kind, Algorithm::kPat, 1e-6, 5e-6), kind,
                         Bytes(1'500'000'000))
                     .uncontended.value(),
-                50e-3 + 15e-6, 1e-10);
+                50e-3 / 0.75 + 15e-6 + 6 * 2.8e-6, 1e-10);
 }
 
 TEST(ScheduleTiming, TorusMeetsTheTextbook) {
