@@ -157,7 +157,8 @@ CollisionModel::Loads CollisionModel::loads_of(std::span<const LinkLoad> links) 
         hashed->channels_per_peer > 0 ? hashed->channels_per_peer : load.channels;
     const std::int64_t flows = std::max<std::int64_t>(1, std::llround(load.nic_pairs)) *
                                ((channels * hashed->queue_pairs + planes - 1) / planes);
-    const double flow_bytes = load.bytes / static_cast<double>(planes * flows);
+    const double flow_bytes =
+        load.bytes / static_cast<double>(planes * flows * fabric_.links()[load.link].parts);
     for (const std::vector<HashedCables::Group>& plane : hashed->planes) {
       std::int64_t choices = 0;
       for (const HashedCables::Group& cables : plane) choices += cables.count;

@@ -82,6 +82,16 @@ std::vector<GraphArc> NetworkSurvey::direct_route(std::int64_t from, std::int64_
   while (direct->fewer_detours() != nullptr) direct = direct->fewer_detours();
   std::vector<LinkId> path;
   direct->route(from, to, path);
+  // Keep only the first stripe of a route that is striped over several NICs.
+  const auto joins_nodes = [&](LinkId link) {
+    return fabric.links()[link].kind >= LinkKind::kSlotUp;
+  };
+  if (const auto first = std::ranges::find_if(path, joins_nodes); first != path.end()) {
+    const auto second = std::find_if(first + 1, path.end(), [&](LinkId link) {
+      return fabric.links()[link].kind == fabric.links()[*first].kind;
+    });
+    path.erase(std::remove_if(second, path.end(), joins_nodes), path.end());
+  }
   // Remove duplicates: with adaptive routing, a path lists a link once for each subflow that uses
   // it.
   path.erase(std::unique(path.begin(), path.end()), path.end());

@@ -61,6 +61,13 @@ class PlatformWriter {
       : topology_(topology), fabric_(with_single_ways(topology), num_gpus) {}
 
   std::string write() {
+    const auto is_striped = [](const Link& link) {
+      return link.kind == LinkKind::kNicUp && link.parts > 1;
+    };
+    if (fabric_.num_nodes() > 1 && std::ranges::any_of(fabric_.links(), is_striped))
+      throw Error(ErrorKind::kUnsupported,
+                  "node.nics above node.gpus is not supported in a SimGrid platform, which has one "
+                  "route per pair of GPUs; give each GPU one NIC with its share of the bandwidth");
     if (fabric_.num_nodes() == 1 || fabric_.hashes())
       write_pairs();
     else
