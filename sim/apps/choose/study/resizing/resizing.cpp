@@ -46,6 +46,11 @@ VariedNetwork resize_network(NetworkEdit edit, const NetworkVariant& variant) {
     note_kept_quote(edit);
     follow_link_speeds(edit);
     follow_leaves(edit, nodes);
+    if (const Node node = edit.current().node;
+        num_slots(node) > 0 &&
+        node.nic_bandwidth * static_cast<double>(node.nics_per_slot) > node.slot_bandwidth)
+      edit.note("slot_limits_nic",
+                "PCIe slots of " + link_speed_text(node.slot_bandwidth) + " limit the NICs");
   }
   if (!variant.nvlink_domain.empty()) regroup_nodes(edit, variant.nvlink_domain);
   follow_server_price(edit);
