@@ -23,6 +23,24 @@ bool says(const std::vector<Problem>& doubts, const std::string& part) {
   return text_of(doubts).find(part) != std::string::npos;
 }
 
+TEST(NicSlots, LimitNicsWithAWarning) {
+  const auto slot = [](const std::string& like, const std::string& node) {
+    const std::string text =
+        R"({"model": "llama3-8b", "num_gpus": 8, "plan": {}, "stack": "megatron-core", )"
+        R"("training": {"global_batch_size": 8, "seq_len": 128}, "topology": {"like": ")" +
+        like + R"(", "node": {)" + node + "}}}";
+    const Topology topology = parse_scenario(text, kShipped).topology;
+    return std::pair(topology.node.slot_bandwidth.value(),
+                     says(input_warnings(topology), "the slot limits it"));
+  };
+  const std::string fast = R"("nic_bandwidth": "800 Gb/s")";
+  EXPECT_EQ(slot("dgx-h200", fast), std::pair(64e9, true));
+  EXPECT_EQ(slot("dgx-h200", R"("nics": 16)"), std::pair(64e9, true));
+  EXPECT_EQ(slot("dgx-h200", fast + R"(, "slot_bandwidth": "128 GB/s")"), std::pair(128e9, false));
+  EXPECT_EQ(slot("dgx-b300", fast), std::pair(0.0, false));
+  EXPECT_EQ(slot("gb200-nvl72", fast), std::pair(0.0, false));
+}
+
 TEST(InputWarnings, NicsInBytesInsteadOfBits) {
   Topology topology = load_topology("dgx-b200", kShipped);
   EXPECT_EQ(text_of(input_warnings(topology)), "");

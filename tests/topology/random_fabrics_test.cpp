@@ -240,6 +240,10 @@ TEST(RandomFabrics, EveryRouteFollowsTheWires) {
     const Walker walker(*fabric, 1);
     for (std::int64_t pair = 0; pair < 100; ++pair) {
       const std::int64_t from = pair * 37 % all.num_gpus(), to = pair * 101 % all.num_gpus();
+      // With one rail for each of its 72 NICs, a rack's tray reaches only the same tray of others.
+      if (topology.fabric.kind == FabricKind::kRailOnly && topology.fabric.rails == 0 &&
+          network.nics == 72 && from % 72 / 4 != to % 72 / 4)
+        continue;
       std::vector<LinkId> path = route(*fabric, from, to);
       path.erase(std::unique(path.begin(), path.end()), path.end());
       EXPECT_TRUE(walker.leads(vertex_of(all, from), vertex_of(all, to), path))

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "sim/apps/choose/study/resizing/steps.h"
+#include "sim/topology/parts/catalog.h"
 #include "sim/topology/parts/sizing.h"
 
 namespace stepcast {
