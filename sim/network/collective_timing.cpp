@@ -175,6 +175,21 @@ CollectiveTiming ring_timing(const GroupGeometry& group, const NetworkProfile& p
           .step_fill = protocol == Protocol::kSimple ? profile.ring_fill : profile.ring_ll_fill};
 }
 
+double pat_rounds(const GroupGeometry& group) { return std::ceil(doublings(group.num_nodes())); }
+
+/// Parallel aggregated trees take one hop per round. The time per rank and the fraction of the
+/// ring's bandwidth are those of NCCL's tuner (src/graph/tuning.cc).
+CollectiveTiming pat_timing(const GroupGeometry& group, const NetworkProfile& profile,
+                            CollectiveKind kind, double size, double slowdown) {
+  constexpr double kSecondsPerRank = 2.8e-6;
+  CollectiveTiming timing =
+      ring_timing(group, profile, kind, size, Protocol::kSimple, slowdown * group.pat_slowdown());
+  timing.hops = pat_rounds(group) * ring_hops(group, profile, Protocol::kSimple, size).inter +
+                group.num_ranks() * std::max(kSecondsPerRank, pace_of(group, profile));
+  timing.transfer /= kPatShareOfRing;
+  return timing;
+}
+
 /// Algorithm bandwidth of a double tree, by what it loads (tree_loads.h). NCCL bounds it by
 /// channel, and there is one channel for each NIC (tuning.cc, perChMaxTreeBws). Trees between
 /// NVLink domains of several hosts fill their NICs instead (NCCL issue 1801).
@@ -209,8 +224,9 @@ CollectiveTiming tree_timing(const GroupGeometry& group, const NetworkProfile& p
       .fill = protocol == Protocol::kSimple ? profile.tree_fill : profile.tree_ll_fill};
 }
 
+/// The profile describes one generation. Older GPUs in the group disable NVLS as they do LL128.
 bool nvls_available(const GroupGeometry& group, const NetworkProfile& profile) {
-  return profile.nvls_efficiency > 0 && group.has_switch() &&
+  return profile.nvls_efficiency > 0 && group.has_switch() && group.enables_ll128() &&
          group.ranks_per_node() >= profile.nvls_min_ranks;
 }
 
@@ -355,6 +371,9 @@ bool has_way(const GroupGeometry& group, const NetworkProfile& profile, Collecti
     case Algorithm::kNvlsTree:
       return kind == CollectiveKind::kAllReduce && protocol == Protocol::kSimple &&
              group.num_nodes() > 1 && nvls_available(group, profile);
+    case Algorithm::kPat:
+      return (kind == CollectiveKind::kAllGather || kind == CollectiveKind::kReduceScatter) &&
+             protocol == Protocol::kSimple && group.ranks_per_node() == 1;
     case Algorithm::kPairwise:
       return protocol == Protocol::kSimple;
     default:
@@ -376,6 +395,8 @@ CollectiveTiming timing_without_flight(const GroupGeometry& group, const Network
     case Algorithm::kNvls:
     case Algorithm::kNvlsTree:
       return nvls_timing(group, profile, size, slowdown);
+    case Algorithm::kPat:
+      return pat_timing(group, profile, kind, size, slowdown);
     case Algorithm::kSharp:
       return sharp_timing(group, profile, kind, size);
     default:
@@ -390,6 +411,7 @@ double flight_time(const GroupGeometry& group, CollectiveKind kind, Algorithm al
   if (algorithm == Algorithm::kPairwise) return group.pair_latency().value();
   if (algorithm == Algorithm::kRing)
     return ring_shape(kind).steps_per_rank * group.ring_latency().value();
+  if (algorithm == Algorithm::kPat) return pat_rounds(group) * group.longest_ring_hop().value();
   return 2 * group.tree_latency().value();
 }
 

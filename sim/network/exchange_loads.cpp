@@ -66,12 +66,14 @@ class Exchange {
     for (const auto& node : nodes) {
       largest_ = std::max(largest_, node.size());
       ranks_ += node.size();
+      relays_.push_back(relay_sets(fabric, node));
+      pxn_ = pxn_ && relays_.back().size() == 1;
     }
-    pxn_ = has_pxn(fabric, nodes.front().front());
     local_ = shifts_of(largest_, most_shifts);
     remote_ =
         shifts_of(nodes.size(), nodes.size() <= kMostUnsampledNodes ? kManyShifts : most_shifts);
     count_local();
+    if (!pxn_ && nodes.size() > 1) count_relays();
     count_remote();
   }
 
@@ -138,8 +140,20 @@ class Exchange {
                      static_cast<double>(std::max<std::size_t>(1, local_.size())));
   }
 
-  /// From rail to rail, for every rank of the sender's node; without PXN from every rank to every
-  /// one.
+  /// Counts the first hop of the messages that leave nodes of several relay sets.
+  void count_relays() {
+    LinkCounter counter(fabric_);
+    for (std::size_t node = 0; node < nodes_.size(); ++node)
+      for (const auto& set : relays_[node]) {
+        const auto each = static_cast<std::uint32_t>(
+            (ranks_ - nodes_[node].size() + set.size() - 1) / set.size());
+        for (const std::uint32_t from : set)
+          for (const std::uint32_t relay : set) counter.add_route(from, relay, each);
+      }
+    add(counter, 1);
+  }
+
+  /// Counts the messages between nodes. One GPU of a relay set sends all those for one receiver.
   void count_remote() {
     LinkCounter counter(fabric_);
     std::vector<LinkId> path;
@@ -150,25 +164,26 @@ class Exchange {
     std::ranges::sort(order, {}, [&](std::size_t node) {
       return fabric_.place_of(fabric_.node_of(nodes_[node].front()));
     });
-    for (const std::size_t shift : remote_)
+    const double times = static_cast<double>(count - 1) /
+                         static_cast<double>(std::max<std::size_t>(1, remote_.size()));
+    for (const std::size_t shift : remote_) {
       for (std::size_t node = 0; node < count; ++node) {
-        const std::vector<std::uint32_t>& own = nodes_[order[node]];
         const std::vector<std::uint32_t>& peers = nodes_[order[(node + shift) % count]];
-        const std::size_t ways = pxn_ ? 1 : own.size();
         for (std::size_t i = 0; i < peers.size(); ++i)
-          for (std::size_t way = 0; way < ways; ++way) {
+          for (const auto& set : relays_[order[node]]) {
             path.clear();
-            fabric_.route(own[(i + way) % own.size()], peers[i], path);
+            fabric_.route(set[i % set.size()], peers[i], path);
             drop_relays(fabric_, path);
-            counter.add_path(path, static_cast<std::uint32_t>(own.size() / ways));
+            counter.add_path(path, static_cast<std::uint32_t>(set.size()));
             const Seconds latency = fabric_.latency_of(path);
             latency_ = std::max(latency_, latency);
             sum_of_remote_ += latency;
             ++remote_ways_;
           }
       }
-    add(counter, static_cast<double>(count - 1) /
-                     static_cast<double>(std::max<std::size_t>(1, remote_.size())));
+      if (!pxn_) add(counter, times);  // The routes of all shifts would take too much memory.
+    }
+    add(counter, times);
   }
 
   void add(LinkCounter& counter, double times) {
@@ -187,7 +202,8 @@ class Exchange {
 
   const Fabric& fabric_;
   const std::vector<std::vector<std::uint32_t>>& nodes_;
-  bool pxn_ = true;
+  std::vector<std::vector<std::span<const std::uint32_t>>> relays_;  // by node
+  bool pxn_ = true;                                                  // Each node is one relay set.
   std::size_t largest_ = 0, ranks_ = 0;
   std::vector<std::size_t> local_, remote_;
   std::vector<Load> loads_;  // by ascending link
@@ -214,6 +230,20 @@ void drop_relays(const Fabric& fabric, std::vector<LinkId>& path) {
     if (repeats == 0 || repeats < fabric.links()[link].parts) path[kept++] = link;
   }
   path.resize(kept);
+}
+std::vector<std::span<const std::uint32_t>> relay_sets(const Fabric& fabric,
+                                                       std::span<const std::uint32_t> members) {
+  const std::int64_t node = fabric.node_of(members.front()), first = fabric.first_gpu_of(node);
+  const std::int64_t size =
+      has_pxn(fabric, members.front()) ? gpus_sharing_nics(fabric.node(node)) : 1;
+  std::vector<std::span<const std::uint32_t>> sets;
+  for (auto begin = members.begin(); begin != members.end();) {
+    const auto end =
+        std::lower_bound(begin, members.end(), *begin + size - (*begin - first) % size);
+    sets.emplace_back(begin, end);
+    begin = end;
+  }
+  return sets;
 }
 
 ExchangeLoads find_exchange_loads(const Fabric& fabric,

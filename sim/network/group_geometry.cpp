@@ -2,6 +2,7 @@
 #include "sim/network/group_geometry.h"
 
 #include <algorithm>
+#include <bit>
 #include <cmath>
 #include <iterator>
 #include <limits>
@@ -103,6 +104,15 @@ Seconds chain_latency(const Fabric& fabric, const std::vector<std::uint32_t>& me
   return fabric.latency_of(path);
 }
 
+/// Returns whether rings leave a rack through the NIC of their last GPU. They can leave through the
+/// NIC by which they entered only if its host has a second member, at which NCCL ends the ring.
+bool leaves_at_last_gpu(const Fabric& fabric, const std::vector<std::uint32_t>& members) {
+  const Node& node = fabric.node(fabric.node_of(members.front()));
+  return gpus_sharing_nics(node) < node.gpus && node.dead_nics == 0 &&
+         std::ranges::any_of(relay_sets(fabric, members),
+                             [](const auto& set) { return set.size() == 1; });
+}
+
 }  // namespace
 
 GroupGeometry::GroupGeometry(const Fabric& fabric, std::span<const std::uint32_t> gpus,
@@ -116,6 +126,7 @@ GroupGeometry::GroupGeometry(const Fabric& fabric, std::span<const std::uint32_t
   load_trees(fabric);
   if (all_to_all && gpus.size() > 1)
     exchange_ = find_exchange_loads(fabric, nodes_, nodes_.size() == 1 && !has_switch_);
+  apply_nccl_conditions(fabric);  // For an exchange, a PCIe switch is as good as an NVSwitch.
   if (fabric.has_latency()) find_tree_latency(fabric);
   for (const ScheduledWay& way : ways)
     schedules_.push_back(way.algorithm == Algorithm::kSharp
@@ -170,6 +181,7 @@ void GroupGeometry::take_better(GroupGeometry other) {
 const LinkWeights& GroupGeometry::links_of(Algorithm algorithm) const {
   switch (algorithm) {
     case Algorithm::kRing:
+    case Algorithm::kPat:
       return ring_links_;
     case Algorithm::kTree:
       return tree_links_;
@@ -347,11 +359,13 @@ void GroupGeometry::route_over(const Fabric& fabric, int channel, std::uint32_t 
   std::uint32_t out = rails_[source][c % rails_[source].size()];
   std::uint32_t in = rails_[target][c % rails_[target].size()];
   if (on_rail_of_receiver) {
-    if (!has_pxn(fabric, from)) return fabric.route(from, to, path);
     const std::vector<std::uint32_t>& peers = nodes_[target];
     const auto index = std::find(peers.begin(), peers.end(), to) - peers.begin();
-    out = nodes_[source][static_cast<std::size_t>(index) % nodes_[source].size()];
+    for (const auto& set : relay_sets(fabric, nodes_[source]))
+      if (set.front() <= from) out = set[static_cast<std::size_t>(index) % set.size()];
     in = to;
+  } else if (is_in_racks_ && leaves_at_last_gpu(fabric, nodes_[source])) {
+    out = from;
   }
   fabric.route(from, out, path);
   fabric.route(out, in, path);
@@ -375,9 +389,12 @@ void GroupGeometry::load_rings(const Fabric& fabric) {
     }
     if (nodes_.size() == 1) continue;
     const std::size_t next = (node + 1) % nodes_.size();
+    const std::vector<std::uint32_t>& own = nodes_[node];
+    const bool from_last = is_in_racks_ && leaves_at_last_gpu(fabric, own);
     for (std::size_t c = 0; c < channels; ++c) {
-      const Seconds hop = counter.add_route(rails_[node][c % rails_[node].size()],
-                                            rails_[next][c % rails_[next].size()]);
+      std::uint32_t out = rails_[node][c % rails_[node].size()];
+      if (from_last) out = out == own.front() ? own.back() : *(std::ranges::find(own, out) - 1);
+      const Seconds hop = counter.add_route(out, rails_[next][c % rails_[next].size()]);
       longest_ring_hop_ = std::max(longest_ring_hop_, hop);
       latencies[c].add(hop);
     }
@@ -394,6 +411,42 @@ void GroupGeometry::load_rings(const Fabric& fabric) {
                 });
   intra_bandwidth_ = num_channels_ * least_share(fabric, ring_links_, false);
   inter_bandwidth_ = num_channels_ * least_share(fabric, ring_links_, true);
+}
+
+/// LL128 needs NVLink between the GPUs of a node, no CPU between a GPU and its NIC, and GPUs that
+/// are either equal and at least Volta, or all at least Hopper (NCCL's src/graph/tuning.cc).
+void GroupGeometry::apply_nccl_conditions(const Fabric& fabric) {
+  int oldest = std::numeric_limits<int>::max(), newest = 0;
+  std::vector<LinkId> path;
+  for (const auto& walks : walks_) {
+    const std::vector<std::uint32_t>& walk = walks.front();
+    const std::int64_t node = fabric.node_of(walk.front());
+    const int capability = fabric.compute_capability(node);
+    oldest = std::min(oldest, capability);
+    newest = std::max(newest, capability);
+    const IntraNode intra = fabric.node(node).intra;
+    if (intra != IntraNode::kNvswitch) has_switch_ = false;
+    if (intra == IntraNode::kPcie)
+      for (std::size_t i = 0; i < walk.size(); ++i)
+        fabric.route(walk[i], walk[(i + 1) % walk.size()], path);
+  }
+  const auto is_bridge = [&](LinkId link) { return fabric.links()[link].kind == LinkKind::kMesh; };
+  const auto is_cpu = [&](const LinkWeight& use) {
+    return fabric.links()[use.link].kind == LinkKind::kHost;
+  };
+  enables_ll128_ = (newest == 0 || oldest >= (oldest == newest ? 70 : 90)) &&
+                   std::ranges::all_of(path, is_bridge) &&
+                   std::ranges::none_of(ring_links_, is_cpu);
+  if (ranks_per_node_ > 1 || num_ranks_ == 1) return;
+  enables_pat_ = oldest >= 60;
+  // Each round of PAT sends at most half of the buffer across a cut that a ring crosses once.
+  const double crossings = static_cast<double>(std::bit_width(nodes_.size() - 1)) * num_ranks_ /
+                           (2.0 * (num_ranks_ - 1));
+  for (const LinkWeight& use : ring_links_)
+    if (const Link& link = fabric.links()[use.link]; link.kind > LinkKind::kNicDown)
+      pat_slowdown_ =
+          std::max(pat_slowdown_, static_cast<float>(crossings * inter_bandwidth_ * use.weight /
+                                                     (num_channels_ * link.rate_of_part())));
 }
 
 /// In-switch reduction passes a GPU's NVLink once each way, and the same trees between nodes.

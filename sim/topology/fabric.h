@@ -125,6 +125,10 @@ class Fabric {
   }
   std::int64_t first_gpu_of(std::int64_t node) const;
   const Node& node(std::int64_t node) const { return runs_[run_of_node(node)].node; }
+  /// Returns 90 for a node of sm_90 GPUs, and 0 for devices without CUDA.
+  int compute_capability(std::int64_t node) const {
+    return runs_[run_of_node(node)].compute_capability;
+  }
   std::optional<Grid> grid_of(std::int64_t node) const;  ///< nothing where there is a switch
   std::int64_t data_center_of(std::int64_t node) const;  ///< 0 where there is but one
   const std::string& generation() const { return generation_; }  ///< of the first node's GPUs
@@ -154,8 +158,9 @@ class Fabric {
 
   /// Appends the links from GPU `from` to GPU `to` in order. Between nodes the path leaves and
   /// enters through the NICs of `from` and `to` themselves, unless the fabric does not join these
-  /// two: then it leaves through the NIC of `from`'s node that stands where `to`'s does. from == to
-  /// appends nothing.
+  /// two: then it takes another NIC of `from`'s host, or else of `to`'s. Throws Error(kInfeasible)
+  /// if that does not help. from == to appends nothing. Where NICs outnumber GPUs, the links
+  /// between the nodes are listed stripe by stripe (Link::parts).
   void route(std::int64_t from, std::int64_t to, std::vector<LinkId>& path) const;
   /// The path of a message that enters and leaves its nodes through NIC `rail` of either side. A
   /// GPU that has another NIC hands over to the GPU that has this one, as NCCL's PXN does. Within a
@@ -187,6 +192,7 @@ class Fabric {
     LinkId first_link = 0;
     LinkId links_per_node = 0;
     LinkId first_nic_link = 0;  ///< within a node
+    int compute_capability = 0;
     LinkId first_slot_link() const {
       return first_nic_link - static_cast<LinkId>(2 * num_slots(node));
     }
@@ -218,6 +224,10 @@ class Fabric {
   Place place_of_node(std::int64_t node) const;
   std::vector<Wire> wires_of_node(std::int64_t node) const;
   std::vector<Wire> wires_between_switches() const;
+  std::optional<std::int64_t> nic_reaching(const Seat& gpu, const Seat& peer,
+                                           std::int64_t peer_nic) const;
+  void take_common_rail(const Seat& from, std::int64_t& from_nic, const Seat& to,
+                        std::int64_t& to_nic) const;
   void route_between_nodes(const Seat& from, std::int64_t from_nic, const Seat& to,
                            std::int64_t to_nic, std::vector<LinkId>& path) const;
 

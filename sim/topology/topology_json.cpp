@@ -3,6 +3,7 @@
 #include "sim/topology/topology_json.h"
 
 #include <algorithm>
+#include <numeric>
 #include <optional>
 #include <utility>
 
@@ -21,6 +22,8 @@ constexpr BytesPerSec kFastestLink{1e15};
 constexpr Seconds kLongestLatency{10};  // to the moon and back takes a quarter of it
 // In one NVLink domain; grids of chips may be larger.
 constexpr std::int64_t kMostGpusOfSwitch = 1024;
+// A route between nodes lists its links once per stripe.
+constexpr std::int64_t kMostNicStripes = 16;
 
 constexpr const char* kMinimalTopology =
     R"({"name": "pod", "device": "H100-SXM-80GB", "num_nodes": 64, "node": {"gpus": 8, )"
@@ -71,8 +74,8 @@ void finish_section(Fields& fields, std::string_view section) {
   });
 }
 
-/// Each GPU belongs to one NIC, and each NIC to equally many GPUs unless some are dead. More NICs
-/// than half of the GPUs can only be what is left of one for each.
+/// With fewer NICs than GPUs, each NIC serves equally many GPUs unless some are dead. A number
+/// between half of the GPUs and all of them can only be what is left of one for each.
 void read_nics(Fields& fields, const Faultless& faultless, Node& node) {
   const std::int64_t built = fields.integer("nics", {.min = 0, .max = kMostGpusPerNode});
   const std::string found = "= " + std::to_string(built);
@@ -83,10 +86,14 @@ void read_nics(Fields& fields, const Faultless& faultless, Node& node) {
   if (node.dead_nics > 0 && node.nics < 1)
     fields.reject("dead_nics", "= " + std::to_string(node.dead_nics) +
                                    " must leave one of the nics " + found + " alive");
+  else if (built / std::gcd(built, node.gpus) > kMostNicStripes && built > node.gpus)
+    fields.reject(
+        "nics",
+        found + " is not supported with gpus = " + gpus +
+            ": NICs must divide into equal sets of at most " + std::to_string(kMostNicStripes) +
+            " that serve whole GPUs; give several NICs as one with the sum of their bandwidths");
   else if (built > node.gpus)
-    fields.reject("nics",
-                  found + " must not exceed gpus = " + gpus +
-                      "; give several NICs of one GPU as one with the sum of their bandwidths");
+    return;
   else if (built > 0 && node.gpus % built != 0 && 2 * built > node.gpus)
     node.dead_nics += node.gpus - built;
   else if (built > 0 && node.gpus % built != 0)
@@ -102,10 +109,25 @@ void read_slots(Fields& fields, Problems& problems, Node& node) {
   node.nics_per_slot = fields.integer("nics_per_slot", {.min = 1, .max = kMostGpusPerNode}, 1);
 }
 
-/// `gpu_power` is the power limit of a GPU, divided by the ranks that share it.
-Node read_node(JsonValue value, Problems& problems, Watts gpu_power) {
+/// Gives NICs slots as fast as the GPU's PCIe link, if the file states none and these limit them.
+/// The NICs of one GPU share that link, unless the GPU has a faster one to its host, as with Grace.
+void assume_slots(Node& node, const Device& device) {
+  const BytesPerSec pcie = device.capabilities().pcie_bandwidth;
+  if (node.nics < 1 || node.gpus < 1 || node.slot_bandwidth > BytesPerSec{} ||
+      pcie == BytesPerSec{})
+    return;
+  const std::int64_t sharing =
+      node.host_link > pcie ? 1 : std::max<std::int64_t>(1, node.installed_nics() / node.gpus);
+  if (node.nic_bandwidth * static_cast<double>(sharing) <= pcie) return;
+  node.slot_bandwidth = pcie;
+  node.nics_per_slot = sharing;
+}
+
+Node read_node(JsonValue value, const Device& device, std::int64_t ranks_per_gpu,
+               Problems& problems) {
   // The hosts of dgx-h100 and l40s-8 draw 0.59 and 0.43 of their GPUs' power limit.
   constexpr double kHostShare = 0.5;
+  const Watts gpu_power = device.power_limit / static_cast<double>(ranks_per_gpu);
   const Faultless faultless(problems);
   Fields fields(std::move(value), problems);
   Node node;
@@ -124,6 +146,7 @@ Node read_node(JsonValue value, Problems& problems, Watts gpu_power) {
   node.host_memory = fields.quantity<Bytes>("host_memory", node.host_memory);
   node.host_memory_bandwidth =
       fields.quantity<BytesPerSec>("host_memory_bandwidth", node.host_memory_bandwidth);
+  assume_slots(node, device);
 
   const Faultless shape_known(problems);
   const NodeShape& shape = node_shapes()[fields.choice("intra", names_of(node_shapes()))];
@@ -189,8 +212,7 @@ NodeGroup read_group(const JsonValue& value, const Topology& topology, Problems&
       .device_profile = name_of_profile(fields, "device_profile", topology.device_profile)};
   if (fields.has("device")) group.device = read_named_device(fields, problems, find_device);
   if (const auto node = fields.required_child("node"))
-    group.node = read_node(*node, problems,
-                           group.device.power_limit / static_cast<double>(topology.ranks_per_gpu));
+    group.node = read_node(*node, group.device, topology.ranks_per_gpu, problems);
   if (fields.has("price_per_gpu_hour"))
     group.price_per_gpu_hour = fields.quantity<DollarsPerHour>("price_per_gpu_hour", true);
   fields.finish();
@@ -228,8 +250,7 @@ void read_nodes(Fields& fields, Problems& problems, Topology& topology,
     topology.num_nodes = fields.integer("num_nodes", kNodes);
   }
   if (const auto node = fields.required_child("node"))
-    topology.node = read_node(
-        *node, problems, topology.device.power_limit / static_cast<double>(topology.ranks_per_gpu));
+    topology.node = read_node(*node, topology.device, topology.ranks_per_gpu, problems);
 }
 
 void check_size(Fields& fields, const Topology& topology) {

@@ -26,7 +26,8 @@ std::int64_t read_nvlink_domain(const Topology& topology, const std::string& val
       !topology.data_centers.empty() || node.nics == 0)
     throw refuse("needs one data center of equal nvswitch nodes with NICs, unlike topology \"" +
                  topology.name + "\"; write a topology file for each size");
-  const std::int64_t step = node.installed_gpus() / node.installed_nics();
+  const std::int64_t step =
+      node.installed_gpus() / std::gcd(node.installed_gpus(), node.installed_nics());
   std::int64_t gpus = 0;
   const auto [end, error] = std::from_chars(value.data(), value.data() + value.size(), gpus);
   if (error != std::errc() || end != value.data() + value.size() || gpus < 1 ||
@@ -37,14 +38,17 @@ std::int64_t read_nvlink_domain(const Topology& topology, const std::string& val
 }
 
 /// Adds the overrides that preserve the number of rails (where possible) and the number of NICs per
-/// leaf when the number of NICs per node changes from `old_nics` to `nics`.
+/// leaf when the number of NICs per node changes from `old_nics` to that of `node`.
 void keep_fabric(NetworkEdit& edit, const FabricSpec& fabric, std::int64_t old_nics,
-                 std::int64_t nics) {
+                 const Node& node) {
+  const std::int64_t nics = node.nics;
   const LeafMap leaves(fabric, old_nics);
   if (fabric.kind == FabricKind::kRailOptimized || fabric.kind == FabricKind::kRailOnly ||
       fabric.rails > 0) {
     // A node's NICs are spread evenly over the rails, so the number of rails must divide `nics`.
-    const std::int64_t rails = std::gcd(leaves.rails(), nics);
+    // In a rail-only fabric, every host also needs a NIC on every rail.
+    std::int64_t rails = std::gcd(leaves.rails(), nics);
+    if (fabric.kind == FabricKind::kRailOnly) rails = std::gcd(rails, nics_per_host(node));
     if (rails != LeafMap(fabric, nics).rails()) edit.set("fabric.rails", rails);
   }
   if (has_leaves_and_spines(fabric) || fabric.kind == FabricKind::kDragonfly)
@@ -75,7 +79,7 @@ void regroup_nodes(NetworkEdit& edit, const std::string& value) {
   const Node& node = topology.node;
   const std::int64_t gpus = read_nvlink_domain(topology, value);
   if (gpus == node.installed_gpus()) return;
-  const std::int64_t nics = gpus / (node.installed_gpus() / node.installed_nics());
+  const std::int64_t nics = gpus * node.installed_nics() / node.installed_gpus();
   edit.set("node.gpus", gpus);
   edit.set("node.nics", nics);
   edit.set("num_nodes", divided_up(topology.num_nodes * node.installed_gpus(), gpus));
@@ -86,7 +90,7 @@ void regroup_nodes(NetworkEdit& edit, const std::string& value) {
   if (!node.is_host_power_assumed) scale("node.host_power", node.host_power.value(), " W");
   scale("node.host_memory", static_cast<double>(node.host_memory.value()) / 1e9, " GB");
   scale("node.host_memory_bandwidth", node.host_memory_bandwidth.value() / 1e9, " GB/s");
-  keep_fabric(edit, topology.fabric, node.installed_nics(), nics);
+  keep_fabric(edit, topology.fabric, node.installed_nics(), {.gpus = gpus, .nics = nics});
 }
 
 void follow_server_price(NetworkEdit& edit) {
