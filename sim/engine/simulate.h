@@ -33,6 +33,7 @@ enum class Folding : std::uint8_t {
 };
 
 class KnownChannels;
+struct Traffic;
 
 struct SimulateOptions {
   Fidelity fidelity = Fidelity::kFluid;
@@ -48,6 +49,7 @@ struct SimulateOptions {
   std::vector<ScheduledWay> ways;
   bool attribute = true;  ///< fill RankReport's times by cause (walks every op once more)
   bool spans = false;     ///< fill Trace (implies attribute)
+  bool traffic = false;   ///< fill Simulation::traffic
   /// Called now and then during a long simulation, with the share of it that is done (0 to 1).
   std::function<void(double share)> progress = {};
   /// An optional cache (known_channels.h), which saves time and changes no result.
@@ -128,6 +130,8 @@ struct Simulation {
   int route_draws = 1;
   Seconds draws_from, draws_to;
   std::vector<LinkUse> links;  ///< the busiest of each place; with SimulateOptions::attribute
+  std::shared_ptr<const Traffic> traffic =
+      {};  ///< all links and flows; with SimulateOptions::traffic
 };
 
 struct PreparedJob;
