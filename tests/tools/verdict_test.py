@@ -112,12 +112,18 @@ class Recoveries(Case):
             return "".join(form.format(step, *divmod(step, 60)) + f" | loss 3.1 | {1000 * self.time:.3f} ms/step\n"
                            for step in range(first, last + 1))
 
+        def bar(first: int, last: int) -> str:
+            return "".join(f"\r {step}%|##   | {step}/100 [00:{step:02}<01:00, 1.00s/it, loss=3.1]"
+                           for step in range(first, last + 1)) + "\n"
+
         error = "Traceback (most recent call last):\nValueError: no data\n"
         total, epoch, clock = "step {0}/60", "epoch 1 step {0}/60", "2026-03-01 12:{1:02}:{2:02} step {0}"
         for case, (code, log) in enumerate((
                 (8, steps(1, 30) + error + steps(31, 32)),
                 (8, steps(1, 30) + "Killed\n" + steps(31, 200) + "KeyboardInterrupt\n"),
                 (8, error + steps(1, 60)),
+                (8, bar(1, 30) + error + bar(31, 39)),
+                (0, bar(1, 30) + error + bar(31, 40)),
                 (8, steps(1, 30, total) + error + steps(31, 58, total)),
                 (8, steps(1, 30, epoch) + error + steps(31, 60, epoch)),
                 (8, steps(1, 30, clock) + error + steps(31, 60, clock)),

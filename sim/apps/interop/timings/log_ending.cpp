@@ -12,7 +12,7 @@
 namespace stepcast {
 namespace {
 
-constexpr std::string_view kTracebackHeading = "Traceback (most recent call last)";
+constexpr const char* kTracebackHeading = "Traceback (most recent call last)";
 
 bool has_any_phrase(std::string_view text, std::initializer_list<std::string_view> phrases) {
   return std::ranges::any_of(phrases, [&](std::string_view phrase) {
@@ -22,7 +22,7 @@ bool has_any_phrase(std::string_view text, std::initializer_list<std::string_vie
 
 /// Returns the nonzero exit status that `text` reports, or 0. A signal is negative, as in Python.
 int reported_exit_status(std::string_view text) {
-  if (!has_any_phrase(text, {"ode", "ODE", "tatus", "ignal"})) return 0;
+  if (!has_any_phrase(text, {"code", "Code", "CODE", "tatus", "ignal"})) return 0;
   const std::string lower = lower_case(text);
   for (const std::string_view label :
        {"exit code", "exitcode", "exit_code", "exit status", "return code", "returncode",
@@ -143,8 +143,16 @@ void LogEnding::check_losses(std::string_view text, std::int64_t line) {
 }
 
 LogEnding::Sign LogEnding::sign_in(std::string_view text, bool has_metrics) const {
-  const auto has = [&](std::initializer_list<std::string_view> phrases) {
-    return has_any_phrase(text, phrases);
+  // Most lines lack even the first two characters of a phrase, which this table shows at once.
+  std::array<bool, 1024> has_pair = {};
+  const auto slot = [&](const char* pair) {
+    return static_cast<std::size_t>(pair[0] * 37 + pair[1]) % has_pair.size();
+  };
+  for (std::size_t at = 1; at < text.size(); ++at) has_pair[slot(&text[at - 1])] = true;
+  const auto has = [&](std::initializer_list<const char*> phrases) {
+    for (const char* const phrase : phrases)
+      if (has_pair[slot(phrase)] && text.find(phrase) != std::string_view::npos) return true;
+    return false;
   };
   if (has({"CUDA out of memory", "CUDA error: out of memory", "HIP out of memory"}))
     return kOutOfMemory;

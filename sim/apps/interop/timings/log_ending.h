@@ -70,7 +70,7 @@ class LogEnding {
   /// Returns the line of an error that no interrupt excuses, or 0.
   std::int64_t error_line() const;
 
-  /// The latest lines. They are examined late, since the next step usually makes that unnecessary.
+  /// The latest lines. They are examined late, since the next step clears those with metrics.
   std::deque<PendingLine> pending_;
   std::array<Lines, kNoSign> lines_ = {};
   Progress progress_;
