@@ -234,13 +234,16 @@ QuoteWords words_without_false_units(const std::string& text) {
     const auto at = [&](std::size_t i) { return i < words.size() ? words[i] : ""; };
     const auto is_money = [](const std::string& word) {
       return begins_with_digit(word) ||
-             is_listed(word, "$ us usd dollar* pric* rate* amount* currency");
+             is_listed(word, "$ us usd dollar* pric* rate* amount* currency billed invoiced");
     };
     const auto is_unit = [&](std::size_t i) {
       // Two letters on their own are usually a country.
       if (words.size() == 1) return is_about_prices || words[i].size() > 2;
       const std::string before = i > 0 ? words[i - 1] : "";
       if (clause.find(before + "." + words[i]) != std::string::npos) return false;
+      if (words[i].size() > 2 &&
+          (before == "list" || hours_in_unit(before) > 0 || (i == 0 && at(1) == "only")))
+        return true;
       return is_listed(before, "in is are") || is_money(before) || is_money(at(i + 1)) ||
              (at(i + 1) == "per" && read_price_unit({"per", at(i + 2)}).rest.empty());
     };

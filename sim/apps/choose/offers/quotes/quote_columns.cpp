@@ -113,6 +113,12 @@ bool may_be_quote_row(const std::string& line, const GpuCatalog& gpus) {
          });
 }
 
+bool has_gpu_heading(const std::string& line) {
+  return std::ranges::any_of(split_at(lower_case(line), ",\""), [](const std::string& cell) {
+    return is_listed(replaced_everywhere(caption_text(cell), " ", "_"), kGpuHeadings);
+  });
+}
+
 int unquoted_commas(const std::string& line) {
   int commas = 0;
   bool is_quoted = false;
@@ -151,7 +157,7 @@ std::string parse_with_captions(std::string_view text, const std::string& path, 
     for (std::string_view rest = text; !rest.empty();)
       visit(++number, std::string(take_until('\n', rest)));
   };
-  // A caption that is wider than the rows must be found first, or it would become the header.
+  // A caption as wide as the rows or wider must be found first, or it becomes the header.
   int last_row = 0, row_commas = 0, likely_header = 0;
   bool are_rows_spaced = false;
   for_each_line([&](int number, const std::string& line) {
@@ -160,18 +166,27 @@ std::string parse_with_captions(std::string_view text, const std::string& path, 
     row_commas = unquoted_commas(line);
     are_rows_spaced = is_running_text(line);
   });
+  // The header is the first line as wide as the rows, unless another above them heads the GPUs.
+  bool is_header_final = false;
   for_each_line([&](int number, const std::string& line) {
-    if (likely_header == 0 && number < last_row && unquoted_commas(line) == row_commas &&
-        split_at(line, ",;|\t").size() > 1 && !has_amount_cell(line))
-      likely_header = number;
+    if (is_header_final || number >= last_row || unquoted_commas(line) != row_commas) return;
+    if (has_amount_cell(line)) {
+      is_header_final = likely_header > 0;
+    } else if (split_at(line, ",;|\t").size() > 1) {
+      is_header_final = has_gpu_heading(line);
+      if (likely_header == 0 || is_header_final) likely_header = number;
+    }
   });
   const auto is_outside_table = [&](int number, const std::string& line) {
     if (last_row == 0 || (number >= likely_header && number <= last_row) ||
         line.find_first_of("\";|\t") != std::string::npos || first_invalid_utf8(line))
       return false;
-    const bool is_wide = unquoted_commas(caption_text(line)) > row_commas;
+    const int extra_cells = unquoted_commas(caption_text(line)) - row_commas;
+    const bool is_wide = extra_cells > 0;
     const bool names_gpu = !read_gpu_name(line, sheet.gpus).model.empty();
-    if (number < likely_header) return is_wide && !(names_gpu && has_amount_cell(line));
+    if (number < likely_header)
+      return (is_wide || (extra_cells == 0 && row_commas > 0)) &&
+             !(names_gpu && has_amount_cell(line));
     return (is_wide && !names_gpu) ||
            ((is_wide || !are_rows_spaced) && line.find(", ") != std::string::npos &&
             is_running_text(line) && !may_be_quote_row(line, sheet.gpus));
