@@ -347,8 +347,12 @@ UserMeasurements read_user_measurements(std::span<const std::string> paths,
       all.judged.runs, [](const MeasuredRun& run) { return !run.is_of_job && !run.is_probe; });
   if (context.shows_verdicts && other != all.judged.runs.end())
     note_unused_baseline(*other, context);
+  // A run that ran out of memory corrects nothing, but limits the plans of a search.
+  const bool limits_memory = std::ranges::any_of(all.judged.runs, [](const MeasuredRun& run) {
+    return run.is_of_job && run.scenario.published.out_of_memory && !run.scenario.recorded;
+  });
   if (paths.size() > all.judged.findings.size() && runs.empty() && all.profiles.empty() &&
-      !is_about_run) {
+      !is_about_run && !limits_memory) {
     note_verdicts(all.judged, context.notes);
     reject_without_runs(paths, std::span(context.notes.all()).subspan(earlier_notes));
   }

@@ -119,6 +119,12 @@ class Records(unittest.TestCase):
         self.assertLessEqual(best["money_usd"], grid["plans"][0]["money_usd"])
         self.assertTrue(any("capture it again on this cluster" in choice.get("refused", "") for choice in found))
 
+    def test_a_search_says_that_it_ignores_a_failed_run(self) -> None:
+        file = self.folder / "in/ddp.json"
+        file.write_text(json.dumps({**json.loads(file.read_text()), "measured": {"out_of_memory": True}}))
+        notes = self.run_line("search in/ddp.json --tokens 1B --topologies h100 --gpus 8").stderr
+        self.assertIn("its run ran out of memory", notes)
+
     def test_a_hurried_search_has_the_cheapest_row(self) -> None:
         line = "search in/ddp.json --tokens 1T --topologies h100 --deadline 1y "
         rows = self.json(line + "--value-per-day 100k")["plans"]

@@ -262,9 +262,15 @@ class Verdicts(unittest.TestCase):
                 self.assertEqual(run("search", scenario, *flags.split(), "-o", f"{folder}/best.json").returncode, 0)
                 return int(answer(f"predict {folder}/best.json")["peak_memory_bytes"])
 
-            for flags in ("", "--gpus 4", "--topologies h100,a100 --gpus 8 --tokens 1B"):
+            for flags in ("", "--gpus 4", "--topologies h100,a100 --gpus 8 --tokens 1B",
+                          "--set measured=null --measured oom"):
                 self.assertLess(chosen_memory(failed, flags), limit, flags)
             self.assertGreater(chosen_memory(failed, "--set measured=null"), limit)
+            for name, data in ("failed", failed), ("study", {"scenario": "./failed.json", "vary": {"num_gpus": [8]}}):
+                with open(f"{folder}/{name}.json", "w") as file:
+                    json.dump(data, file)
+            self.assertIn("its run ran out of memory", screen(f"search {folder}/study.json --effort 0.02"))
+        self.assertIn("a plan may use", screen("search --design-network --gpus 16 --effort 0.02", failed))
         self.assertIn("faster plan", screen("predict --mbs 1 --measured 0.3s", job))
         self.assertNotIn("faster plan", screen("predict --mbs 1 --measured 0.3s", failed))
 

@@ -202,10 +202,13 @@ double usable_memory_of(const std::vector<const MeasuredRun*>& runs,
 
 double assume_usable_memory(const ScenarioArguments& arguments, const Workload& workload) {
   // A search judges the stored run as it is written, even if --set removes it.
-  if (value_set(arguments.set_values(), "measured") == "null") return 1;
+  const bool drops_stored = value_set(arguments.set_values(), "measured") == "null";
+  const std::string& file = workload.source().scenario;
   std::vector<const MeasuredRun*> runs;
   if (const auto& measured = workload.source().measured)
-    for (const MeasuredRun& run : measured->runs) runs.push_back(&run);
+    for (const MeasuredRun& run : measured->runs)
+      if (!drops_stored || run.name != (file.starts_with('{') ? "scenario" : file))
+        runs.push_back(&run);
   const double usable = usable_memory_of(runs, &arguments);
   if (const std::string percent = number_text(100 * usable, 2); usable < 1)
     print_note(assumption_note("memory_after_failed_run",
@@ -213,6 +216,19 @@ double assume_usable_memory(const ScenarioArguments& arguments, const Workload& 
                                    " % of a GPU's memory, since a run with more ran out of memory",
                                {{"percent", percent}}, "--measured"));
   return usable;
+}
+
+void warn_of_ignored_failure(const std::string& file) {
+  try {
+    const Published run = load_scenario(file, find_library()).published;
+    if (!run.is_own || !run.out_of_memory) return;
+  } catch (const Error&) {
+    return;  // A file without a valid plan describes no run.
+  }
+  print_note(warning_note("failed_run_ignored",
+                          file + ": its run ran out of memory, but this search may choose a row "
+                                 "that needs as much; leave more memory free with --headroom",
+                          {{"file", file}}));
 }
 
 std::optional<PlanGap> add_what_is_better(std::span<Assessment> runs,

@@ -24,6 +24,9 @@ void require_fit(const Scenario& scenario, const Report& report, Activity* activ
 /// ran out of memory. Prints a note if it is less than 1.
 double assume_usable_memory(const ScenarioArguments& arguments, const Workload& workload);
 
+/// Warns if the scenario `file` stores a run that ran out of memory, which a search will not avoid.
+void warn_of_ignored_failure(const std::string& file);
+
 /// Sets Assessment::better of the first of `runs`, and returns the faster plan that it names.
 std::optional<PlanGap> add_what_is_better(std::span<Assessment> runs,
                                           const ScenarioArguments* arguments = nullptr);

@@ -253,6 +253,7 @@ OfferQuestion SearchArguments::offer_question() const {
 }
 
 void SearchArguments::limit_memory(OfferQuestion& question, const Workload& workload) const {
+  if (workload.kind() == WorkloadKind::kCaptured) warn_of_ignored_failure(scenario.name());
   if (workload.kind() != WorkloadKind::kDescribed) return;
   const double usable = assume_usable_memory(scenario, workload);
   question.options_for = [this, usable](const Scenario& asked) {

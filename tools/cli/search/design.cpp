@@ -13,6 +13,7 @@
 #include "sim/question/measurements.h"
 #include "tools/cli/commands.h"
 #include "tools/cli/common/answer.h"
+#include "tools/cli/common/memory_fit.h"
 #include "tools/cli/common/progress.h"
 #include "tools/cli/search/arguments.h"
 
@@ -95,8 +96,13 @@ DesignQuestion design_question(const SearchArguments& arguments,
                              workloads[job].source().as_argument(library), shares[job]});
   for (const std::string& word : arguments.networks)
     question.kinds.push_back(&network_kind_named(word, "--networks"));
-  question.options_for = [&arguments](const Scenario& scenario) {
-    SearchOptions options = arguments.search_options(scenario);
+  // The jobs share their search options, so the lowest limit applies to all.
+  double usable = 1;
+  for (std::size_t job = 0; job < names.size(); ++job)
+    usable = std::min(
+        usable, assume_usable_memory(arguments.scenario.with_name(names[job]), workloads[job]));
+  question.options_for = [&arguments, usable](const Scenario& scenario) {
+    SearchOptions options = arguments.search_options(scenario, usable);
     // With --design-network, --exhaustive applies to the network designs, not to the parallelism
     // plans.
     options.exhaustive = false;

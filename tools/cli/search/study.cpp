@@ -7,6 +7,7 @@
 #include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
 #include "tools/cli/commands.h"
+#include "tools/cli/common/memory_fit.h"
 #include "tools/cli/common/progress.h"
 #include "tools/cli/common/scenario_arguments.h"
 #include "tools/cli/search/arguments.h"
@@ -65,6 +66,7 @@ std::string options_text(const SearchArguments& arguments) {
 
 int search_study(const SearchArguments& arguments, const Library& library) {
   const Study study = load_study(arguments.scenario.name());
+  warn_of_ignored_failure(study.scenario);
   StudyOptions options;
   options.options_for = [&](const Scenario& asked) { return arguments.search_options(asked); };
   options.options_text = options_text(arguments);
