@@ -2,6 +2,9 @@
 // receives the sum; the GPUs of a node split its outgoing traffic.
 #pragma once
 
+#include <cstdint>
+#include <vector>
+
 #include "sim/collective/servers.h"
 #include "sim/network/link_weights.h"
 
@@ -26,6 +29,15 @@ struct ServerLoads {
   bool waits = true;
   Seconds taken;
 };
+
+struct ServerMessage {
+  std::uint32_t from = 0, to = 0;  ///< GPUs of the fabric
+  double share = 0;                ///< of the reduced buffer
+  bool is_push = false;
+};
+/// Returns the messages of a synchronous reduction. Throws as find_server_loads() does.
+std::vector<ServerMessage> server_messages(const Fabric& fabric, const GroupGeometry& group,
+                                           const ServerShares& shares);
 
 /// Returns the link loads of a parameter-server reduction by `group`, whose GPUs are ordered by
 /// node. Throws Error(kUnsupported) if too many nodes act as servers to simulate every pair.
