@@ -1,8 +1,10 @@
 #include "sim/stepcast.h"
 
 #include <algorithm>
+#include <memory>
 #include <utility>
 
+#include "sim/engine/message/job_traffic.h"
 #include "sim/predict/facts.h"
 #include "sim/predict/programs.h"
 #include "sim/predict/step_limits.h"
@@ -10,12 +12,22 @@
 namespace stepcast {
 namespace {
 
+std::shared_ptr<const Traffic> mean_traffic(const StepMix& mix) {
+  double count = 0;
+  for (const SimulatedStep& step : mix.steps) count += static_cast<double>(step.times);
+  auto mean = std::make_shared<Traffic>();
+  for (const SimulatedStep& step : mix.steps)
+    mean->add(*step.simulation.traffic, static_cast<double>(step.times) / count);
+  return mean;
+}
+
 Prediction predict_own_job(const Scenario& scenario, Job job, const SimulateOptions& options,
                            const Report& memory) {
   return naming_file(scenario, [&] {
     StepMix mix = simulate_mix(scenario, job, options);
     Report report = make_report(scenario, job, mix, memory);
     SimulatedStep& shown = mix.steps[mix.shown];
+    if (options.traffic && mix.steps.size() > 1) shown.simulation.traffic = mean_traffic(mix);
     return Prediction{.job = std::move(shown.job ? *shown.job : job),
                       .simulation = std::move(shown.simulation),
                       .report = std::move(report)};

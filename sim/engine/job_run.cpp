@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <deque>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <string>
 #include <utility>
@@ -13,6 +14,7 @@
 #include "sim/engine/link_use.h"
 #include "sim/engine/meetings.h"
 #include "sim/engine/message/job_messages.h"
+#include "sim/engine/message/job_traffic.h"
 #include "sim/engine/processors.h"
 #include "sim/engine/rank_walk.h"
 
@@ -24,8 +26,8 @@ class JobRun {
   JobRun(const PreparedJob& prepared, const JobCosts& costs, const EngineChoices& choices)
       : prepared_(prepared),
         folded_(prepared.folded),
-        with_account_(choices.with_account &&
-                      (prepared.options.attribute || prepared.options.spans)),
+        with_account_(choices.with_account && (prepared.options.attribute ||
+                                               prepared.options.spans || prepared.options.traffic)),
         macros_(choices.compile.macros),
         solver_(prepared.options.fidelity == Fidelity::kMessage ? simgrid_message_solver()
                 : choices.solver                                ? *choices.solver
@@ -36,6 +38,7 @@ class JobRun {
                   [this](const ChannelClass& channel, Meetings::MeetingId) { wake(channel); }),
         capacities_(plans_.capacities(prepared.fabric)),
         joint_(ranks().count()) {
+    if (prepared.options.traffic) require_listable_traffic(prepared, plans_);
     if (prepared.options.fidelity == Fidelity::kMessage) carry_chunk_by_chunk();
     share_processors();
     for (std::uint32_t model = 0; model < costs.models().size(); ++model) cost_with(model);
@@ -301,6 +304,9 @@ class JobRun {
     }
     add_ranks(simulated, result);
     if (with_account_) result.links = find_busiest_links(prepared_, plans_);
+    if (with_account_ && prepared_.options.traffic)
+      result.traffic = std::make_shared<const Traffic>(
+          find_traffic(prepared_, costs_, plans_, meetings_, messages_ ? &*messages_ : nullptr));
     return result;
   }
 

@@ -12,13 +12,6 @@
 namespace stepcast {
 namespace {
 
-/// Returns the label of a channel's traffic in reports. This is normally its short name, such as
-/// "tensor". The "model" process group only reduces the gradient norm, which its name does not
-/// show, so it gets the longer description in `report_line`.
-std::string whose(const ChannelRow& channel) {
-  return channel.report_key == "model" ? channel.report_line : channel.report_key;
-}
-
 /// Returns the busiest link of each network tier. Uplinks and downlinks count as one tier.
 std::vector<LinkUse> busiest_of_each_place(std::vector<LinkUse> uses, const Fabric& fabric) {
   std::ranges::stable_sort(uses, std::greater<>(), &LinkUse::seconds_at_capacity);
@@ -116,7 +109,7 @@ std::vector<LinkUse> find_busiest_links(const PreparedJob& job, ChannelPlans& pl
     const FoldGraph::Member member = first_member(job.channels, channel);
     const std::uint32_t program = job.job.ranks[member.rank].program;
     const auto port = static_cast<Channel>(member.port);
-    const std::string name = whose(row_of(job.job.programs[program], port));
+    const std::string name = channel_label(job, channel);
     for (const auto& [transfer, times] : times_asked(job, program, port, calls[program])) {
       const ClassPlan& plan = plans.at(job.folded.quotient().channels.of[channel], transfer);
       if (plan.bytes <= 0) continue;
@@ -130,6 +123,14 @@ std::vector<LinkUse> find_busiest_links(const PreparedJob& job, ChannelPlans& pl
     }
   }
   return busiest_of_each_place(std::move(uses), job.fabric);
+}
+
+std::string channel_label(const PreparedJob& job, std::uint32_t channel) {
+  const FoldGraph::Member member = first_member(job.channels, channel);
+  const ChannelRow& row = row_of(job.job.programs[job.job.ranks[member.rank].program],
+                                 static_cast<Channel>(member.port));
+  // The "model" process group only reduces the gradient norm, which its name does not show.
+  return row.report_key == "model" ? row.report_line : row.report_key;
 }
 
 std::map<std::uint32_t, std::uint32_t> count_transfers(const PreparedJob& job,

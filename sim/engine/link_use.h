@@ -4,6 +4,7 @@
 #pragma once
 
 #include <map>
+#include <string>
 #include <vector>
 
 #include "sim/engine/channel_plans.h"
@@ -14,6 +15,9 @@ namespace stepcast {
 /// Returns the busiest link of each network tier (place_of(LinkKind)) that carries traffic, busiest
 /// first.
 std::vector<LinkUse> find_busiest_links(const PreparedJob& job, ChannelPlans& plans);
+
+/// Returns the label in reports of the traffic on one of JobChannels::channels, such as "tensor".
+std::string channel_label(const PreparedJob& job, std::uint32_t channel);
 
 /// Returns how often per step each of JobOps::transfers() runs on one of JobChannels::channels.
 std::map<std::uint32_t, std::uint32_t> count_transfers(const PreparedJob& job,

@@ -54,6 +54,7 @@ Meetings::MeetingId Meetings::post(std::uint32_t channel_class, std::uint32_t or
 }
 
 void Meetings::begin(std::uint32_t channel_class, std::uint32_t transfer, MeetingId id) {
+  meetings_[id].transfer = transfer;
   const double start = meetings_[id].start;
   const ClassPlan& plan = plans_.at(channel_class, transfer);
   const bool is_flow = !channels_.classes()[channel_class].closed_form && !plan.path.empty();
@@ -61,7 +62,6 @@ void Meetings::begin(std::uint32_t channel_class, std::uint32_t transfer, Meetin
   if (!is_flow) return finish(channel_class, id, start + plan.uncontended);
   if (carrier_) return carrier_(channel_class, transfer, start, finisher(channel_class, id));
   // With no more than these 16 bytes of captures, std::function does not allocate.
-  meetings_[id].transfer = transfer;
   solver_.at(start + plan.latency, [this, channel_class, id] { start_flow(channel_class, id); });
 }
 

@@ -49,7 +49,7 @@ REFERENCES = {"job.json": "model.json cluster.json", "timed.json": "model.json",
 OF_A_STEP = "--report --output --csv --trace --freeze"
 FIT = "fit runs.csv --stack megatron-core --leave-out none --parameters "
 FILE_OUTPUTS = {
-    "predict job.json": OF_A_STEP, "search job.json": OF_A_STEP, "predict ddp.json": "--output",
+    "predict job.json": OF_A_STEP + " --links --flows", "search job.json": OF_A_STEP, "predict ddp.json": "--output",
     "search job.json --tokens 1M --gpus 2 --offers quotes.csv": "--report --output --csv",
     "search job.json --vary nic_bandwidth=100Gb/s,400Gb/s": "--report --output --csv",
     "search study.json": "--csv --store", "explain job.json": "--report",

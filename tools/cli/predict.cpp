@@ -14,6 +14,7 @@
 #include "sim/report/quote.h"
 #include "sim/report/report_document.h"
 #include "sim/report/report_json.h"
+#include "sim/report/traffic_csv.h"
 #include "sim/scenario/references.h"
 #include "sim/stepcast.h"
 #include "tools/cli/capture/recipes.h"
@@ -36,7 +37,7 @@ struct PredictArguments : OutputArguments {
   ScenarioArguments scenario;
   bool ignore_memory = false;
   std::vector<std::string> slow;
-  std::string jitter;
+  std::string jitter, links, flows;
   std::int64_t draws = 100, seed = 1;
   SimulationArguments simulation;
   VerdictArguments verdict;
@@ -56,6 +57,7 @@ Prediction predict_aloud(const Scenario& scenario, const PredictArguments& argum
   FittingJob fitting =
       fitting_job(scenario, activity, arguments.ignore_memory || has_run, &arguments.scenario);
   activity.now("simulating");
+  options.traffic = !arguments.links.empty() || !arguments.flows.empty();
   options.progress = [&](double share) { activity.advance(share); };
   return predict(scenario, std::move(fitting.job), options, fitting.memory);
 }
@@ -255,6 +257,10 @@ int predict_step(const PredictArguments& arguments, const Workload& workload,
   if (!arguments.page.empty())
     write_output(arguments.page, report_page(scenario, prediction, slow.options, more, shown));
   if (!arguments.csv.empty()) write_output(arguments.csv, step_csv(scenario, report));
+  if (!arguments.links.empty())
+    write_output(arguments.links, links_csv(*prediction.simulation.traffic, report.step_time));
+  if (!arguments.flows.empty())
+    write_output(arguments.flows, flows_csv(*prediction.simulation.traffic));
   const std::string remark =
       unsaved.empty() ? quote_remark(source.scenario, library, source.changes, report.step_time)
                       : "";
@@ -333,6 +339,15 @@ void add_predict(Options& options, std::function<int()>& run) {
   arguments->scenario.declare_measured(options);
   arguments->verdict.declare(options);
   arguments->declare_outputs(options);
+  options
+      .add("--links", arguments->links,
+           "write the bytes, utilization and waiting of every link as CSV")
+      .writes_file();
+  options
+      .add("--flows", arguments->flows,
+           "write the transfers by source, destination and purpose as CSV")
+      .writes_file();
+  options.group(kOutputGroup, "--links --flows");
   options.add("--ignore-memory", arguments->ignore_memory,
               "predict a plan that does not fit in memory");
   options

@@ -3,7 +3,6 @@
 #include "sim/engine/link_use.h"
 
 namespace stepcast {
-namespace {
 
 ChunkPlan chunks_of_transfer(const PreparedJob& job, const ClusterPlatform& platform,
                              const NetworkProfile& profile, std::uint32_t id,
@@ -16,8 +15,6 @@ ChunkPlan chunks_of_transfer(const PreparedJob& job, const ClusterPlatform& plat
   return plan_chunks(platform, profile, job.channels.geometry[id], what.kind, what.size,
                      profile.choices.of(what.kind, what.size), chosen);
 }
-
-}  // namespace
 
 JobMessages::JobMessages(const PreparedJob& job, const JobCosts& costs, const ChannelPlans& plans)
     : platform_(job.fabric, job.options.hash_seed) {
@@ -44,6 +41,15 @@ void JobMessages::carry(std::uint32_t channel_class, std::uint32_t transfer, dou
                         FlowSolver::Callback done) {
   const PlannedTransfer& planned = planned_.at({channel_class, transfer});
   network_->start(planned.chunks, *planned.profile, start, std::move(done));
+}
+
+double JobMessages::time_alone(std::uint32_t channel_class, std::uint32_t transfer) {
+  MessageSolver& solver = simgrid_message_solver();
+  solver.reset(capacities_);
+  double end = 0;
+  carry(channel_class, transfer, 0, [&] { end = solver.now(); });
+  solver.run();
+  return end;
 }
 
 }  // namespace stepcast

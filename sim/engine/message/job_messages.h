@@ -12,6 +12,11 @@
 
 namespace stepcast {
 
+/// Plans a transfer on channel `id` of JobChannels::channels, with the algorithm of `chosen`.
+ChunkPlan chunks_of_transfer(const PreparedJob& job, const ClusterPlatform& platform,
+                             const NetworkProfile& profile, std::uint32_t id,
+                             const TransferKey& what, const FlowPlan& chosen);
+
 class JobMessages {
  public:
   /// Plans all transfers of the step. Keeps references to the job and the costs. Throws
@@ -23,6 +28,9 @@ class JobMessages {
   /// Implements Meetings::Carrier.
   void carry(std::uint32_t channel_class, std::uint32_t transfer, double start,
              FlowSolver::Callback done);
+  /// Returns the seconds of a transfer on an idle network. Resets the solver, so the step must have
+  /// ended.
+  double time_alone(std::uint32_t channel_class, std::uint32_t transfer);
 
  private:
   struct PlannedTransfer {

@@ -18,8 +18,6 @@ namespace {
 
 /// NCCL runs two rings through each NIC. One connection here represents both.
 constexpr int kChannelsOfRail = 2;
-/// An all-to-all has a connection for each pair of ranks, and all of them may be active at once.
-constexpr int kMaxScheduledRanks = 512;
 /// Times whose ratio is below this are equal but for rounding.
 constexpr double kSameTime = 1 + 1e-6;
 

@@ -14,6 +14,8 @@
 
 namespace stepcast {
 
+/// An all-to-all has a connection for each pair of ranks, and all of them may be active at once.
+inline constexpr int kMaxScheduledRanks = 512;
 /// The limit for one simulated step, or one sweep of `stepcast collective`.
 inline constexpr std::uint64_t kMaxSimulatedChunks = 30'000'000;
 /// Throws Error(kUnsupported) if `chunks` exceeds kMaxSimulatedChunks. `fix` is the advice in the
