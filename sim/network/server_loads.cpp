@@ -44,8 +44,9 @@ struct BestShares {
 
 }  // namespace
 
-std::vector<ServerMessage> server_messages(const Fabric& fabric, const GroupGeometry& group,
-                                           const ServerShares& shares) {
+void for_each_server_message(const Fabric& fabric, const GroupGeometry& group,
+                             const ServerShares& shares,
+                             const std::function<void(const ServerMessage&)>& visit) {
   const auto nodes = nodes_of(group);
   std::vector<double> apart = shares.apart;
   double on_node = 0;
@@ -59,7 +60,6 @@ std::vector<ServerMessage> server_messages(const Fabric& fabric, const GroupGeom
                                              " worker nodes are not supported: the limit is " +
                                              std::to_string(kMaxServingNodes) +
                                              "; use dedicated machines (plan.servers.count)");
-  std::vector<ServerMessage> messages;
   const auto first_server = static_cast<std::uint32_t>(fabric.num_gpus() - std::ssize(apart));
   for (std::size_t n = 0; n < nodes.size(); ++n) {
     const std::vector<std::uint32_t>& members = nodes[n];
@@ -67,22 +67,20 @@ std::vector<ServerMessage> server_messages(const Fabric& fabric, const GroupGeom
     for (std::size_t i = 0; i < members.size(); ++i) {
       for (std::size_t s = 0; s < apart.size(); ++s) {
         const std::uint32_t server = first_server + static_cast<std::uint32_t>(s);
-        messages.push_back({members[i], server, apart[s] / gpus, true});
-        messages.push_back({server, members[i], apart[s] / gpus});
+        visit({members[i], server, apart[s] / gpus, true});
+        visit({server, members[i], apart[s] / gpus});
       }
       // If the worker nodes also act as parameter servers, each node sends two shards to every
       // other node: the gradients that it pushes as a worker, and the result that it returns as a
       // server.
       for (std::size_t other = 0; other < nodes.size() && on_node > 0; ++other)
         if (other != n)
-          messages.push_back(
-              {members[i], nodes[other][i % nodes[other].size()], 2 * on_node / gpus, true});
+          visit({members[i], nodes[other][i % nodes[other].size()], 2 * on_node / gpus, true});
       // Within a node, a ring reduce-scatter precedes the push, and an all-gather follows the pull.
       if (members.size() > 1)
-        messages.push_back({members[i], members[(i + 1) % members.size()], 2 * (gpus - 1) / gpus});
+        visit({members[i], members[(i + 1) % members.size()], 2 * (gpus - 1) / gpus});
     }
   }
-  return messages;
 }
 
 ServerLoads find_server_loads(const Fabric& fabric, const GroupGeometry& group,
@@ -93,10 +91,10 @@ ServerLoads find_server_loads(const Fabric& fabric, const GroupGeometry& group,
   if (!shares.waits) return result;
   PartLoads loads(fabric);
   Seconds there{};
-  for (const ServerMessage& message : server_messages(fabric, group, shares)) {
+  for_each_server_message(fabric, group, shares, [&](const ServerMessage& message) {
     const Seconds latency = loads.add(message.from, message.to, message.share);
     if (message.is_push) there = std::max(there, latency);
-  }
+  });
   result.intra = loads.busiest(false);
   result.inter = loads.busiest(true);
   PartLoads::Unit unit = loads.in_units();

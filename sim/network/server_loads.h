@@ -3,7 +3,7 @@
 #pragma once
 
 #include <cstdint>
-#include <vector>
+#include <functional>
 
 #include "sim/collective/servers.h"
 #include "sim/network/link_weights.h"
@@ -35,9 +35,10 @@ struct ServerMessage {
   double share = 0;                ///< of the reduced buffer
   bool is_push = false;
 };
-/// Returns the messages of a synchronous reduction. Throws as find_server_loads() does.
-std::vector<ServerMessage> server_messages(const Fabric& fabric, const GroupGeometry& group,
-                                           const ServerShares& shares);
+/// Visits the messages of a synchronous reduction. Throws as find_server_loads() does.
+void for_each_server_message(const Fabric& fabric, const GroupGeometry& group,
+                             const ServerShares& shares,
+                             const std::function<void(const ServerMessage&)>& visit);
 
 /// Returns the link loads of a parameter-server reduction by `group`, whose GPUs are ordered by
 /// node. Throws Error(kUnsupported) if too many nodes act as servers to simulate every pair.

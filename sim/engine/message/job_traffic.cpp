@@ -51,11 +51,12 @@ double estimate_connections(const PreparedJob& job, std::uint32_t channel, const
 Connections connections_to_servers(const PreparedJob& job, const ClusterPlatform& platform,
                                    std::uint32_t channel, Bytes size) {
   ConnectionBuilder builder(platform, job.fabric, 1);
-  for (const ServerMessage& message :
-       server_messages(job.fabric, job.channels.geometry[channel],
-                       job.job.groups[job.channels.channels[channel].group].servers))
+  const auto add = [&](const ServerMessage& message) {
     builder.add_message(message.from, message.to,
                         message.share * static_cast<double>(size.value()));
+  };
+  for_each_server_message(job.fabric, job.channels.geometry[channel],
+                          job.job.groups[job.channels.channels[channel].group].servers, add);
   return builder.take();
 }
 
