@@ -51,8 +51,7 @@ constexpr std::pair<std::string_view, std::string_view> kMisplacedKeys[] = {
     {kNodeShapeKeys, "node."},
     {"network interconnect", "fabric and network_profile"},
     {"kind oversubscription nodes_per_leaf nics_per_leaf leaves_per_pod rails planes spines "
-     "uplinks "
-     "routing queue_pairs faults",
+     "uplinks routing queue_pairs faults",
      "fabric."},
     {"tiers levels", "fabric.leaves_per_pod for three levels; the default is two"},
     {"switch spine_switch switch_ports switch_price switch_power cables", "network_hardware."},
@@ -109,17 +108,19 @@ void read_slots(Fields& fields, Problems& problems, Node& node) {
   node.nics_per_slot = fields.integer("nics_per_slot", {.min = 1, .max = kMostGpusPerNode}, 1);
 }
 
-/// Gives NICs slots as fast as the GPU's PCIe link, if the file states none and these limit them.
-/// The NICs of one GPU share that link, unless the GPU has a faster one to its host, as with Grace.
+/// Limits NICs to the PCIe links of the GPUs that they serve, if the file states no slots. One NIC
+/// of a file may stand for several cards, so a tighter limit could be wrong. A GPU with a faster
+/// link to its host, as with Grace, reaches any number of slots.
 void assume_slots(Node& node, const Device& device) {
   const BytesPerSec pcie = device.capabilities().pcie_bandwidth;
   if (node.nics < 1 || node.gpus < 1 || node.slot_bandwidth > BytesPerSec{} ||
-      pcie == BytesPerSec{})
+      pcie == BytesPerSec{} || node.host_link > pcie)
     return;
-  const std::int64_t sharing =
-      node.host_link > pcie ? 1 : std::max<std::int64_t>(1, node.installed_nics() / node.gpus);
-  if (node.nic_bandwidth * static_cast<double>(sharing) <= pcie) return;
-  node.slot_bandwidth = pcie;
+  const std::int64_t sharing = std::max<std::int64_t>(1, node.installed_nics() / node.gpus);
+  const BytesPerSec slot =
+      pcie * static_cast<double>(std::max<std::int64_t>(1, node.gpus / node.installed_nics()));
+  if (node.nic_bandwidth * static_cast<double>(sharing) <= slot) return;
+  node.slot_bandwidth = slot;
   node.nics_per_slot = sharing;
 }
 

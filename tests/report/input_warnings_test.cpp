@@ -37,6 +37,10 @@ TEST(NicSlots, LimitNicsWithAWarning) {
   EXPECT_EQ(slot("dgx-h200", fast), std::pair(64e9, true));
   EXPECT_EQ(slot("dgx-h200", R"("nics": 16)"), std::pair(64e9, true));
   EXPECT_EQ(slot("dgx-h200", fast + R"(, "slot_bandwidth": "128 GB/s")"), std::pair(128e9, false));
+  // One NIC may stand for the cards of all GPUs that it serves, or for several on a Grace CPU.
+  EXPECT_EQ(slot("dgx-h200", R"("nics": 1, "nic_bandwidth": "3200 Gb/s")"), std::pair(0.0, false));
+  EXPECT_EQ(slot("dgx-h200", R"("nics": 1, "nic_bandwidth": "6400 Gb/s")"), std::pair(512e9, true));
+  EXPECT_EQ(slot("gh200-96g-4x200", fast), std::pair(0.0, false));
   EXPECT_EQ(slot("dgx-b300", fast), std::pair(0.0, false));
   EXPECT_EQ(slot("gb200-nvl72", fast), std::pair(0.0, false));
 }

@@ -122,16 +122,19 @@ class TopologyWarnings {
     if (node.intra == IntraNode::kPcie && node.intra_bandwidth > slot * kRounding)
       add("implausible_bandwidth", path + ".intra_bandwidth",
           "= " + to_text(node.intra_bandwidth) + slot_of(gpu, slot));
-    if (node.nics > 0 && node.slot_bandwidth <= slot &&
-        node.nic_bandwidth *
-                static_cast<double>(node.slot_bandwidth == slot ? node.nics_per_slot : 1) >
-            slot)
+    if (node.nics == 0) return;
+    const auto served = std::max<std::int64_t>(1, node.installed_gpus() / node.installed_nics());
+    const bool has_usual_slots = node.slot_bandwidth == slot * static_cast<double>(served);
+    if (has_usual_slots
+            ? node.nic_bandwidth * static_cast<double>(node.nics_per_slot) > node.slot_bandwidth
+            : node.slot_bandwidth <= slot && node.nic_bandwidth > slot)
       add("implausible_bandwidth", path + ".nic_bandwidth",
           "= " + to_text(node.nic_bandwidth) +
               (node.nics_per_slot > 1 ? " x " + counted(node.nics_per_slot, "NIC") : "") +
               slot_of(gpu, slot) +
-              ", so the slot limits it; set slot_bandwidth if the slot is faster, or check the "
-              "unit (B is a byte, b a bit)");
+              (num_slots(node) > 0 ? ", so the slot limits it to " + to_text(node.slot_bandwidth)
+                                   : ", so it counts as several cards") +
+              "; set slot_bandwidth, or check the unit (B is a byte, b a bit)");
   }
 
   static std::string slot_of(const std::string& gpu, BytesPerSec slot) {

@@ -29,6 +29,18 @@ void set_network_kind(NetworkEdit& edit, const NetworkKind& kind) {
   }
 }
 
+void note_slots(NetworkEdit& edit) {
+  const Topology topology = edit.current();
+  const Node& node = topology.node;
+  const BytesPerSec pcie = topology.device.capabilities().pcie_bandwidth;
+  if (num_slots(node) > 0 &&
+      node.nic_bandwidth * static_cast<double>(node.nics_per_slot) > node.slot_bandwidth)
+    edit.note("slot_limits_nic",
+              "PCIe slots of " + link_speed_text(node.slot_bandwidth) + " limit the NICs");
+  else if (num_slots(node) == 0 && pcie > BytesPerSec{} && node.nic_bandwidth > pcie)
+    edit.note("nic_needs_slots", "each NIC needs several PCIe slots of " + link_speed_text(pcie));
+}
+
 }  // namespace
 
 double nic_speed_ratio(NetworkEdit& edit) {
@@ -47,11 +59,7 @@ VariedNetwork resize_network(NetworkEdit edit, const NetworkVariant& variant) {
     note_kept_quote(edit);
     follow_link_speeds(edit);
     follow_leaves(edit, nodes);
-    if (const Node node = edit.current().node;
-        num_slots(node) > 0 &&
-        node.nic_bandwidth * static_cast<double>(node.nics_per_slot) > node.slot_bandwidth)
-      edit.note("slot_limits_nic",
-                "PCIe slots of " + link_speed_text(node.slot_bandwidth) + " limit the NICs");
+    note_slots(edit);
   }
   if (!variant.nvlink_domain.empty()) regroup_nodes(edit, variant.nvlink_domain);
   follow_server_price(edit);
