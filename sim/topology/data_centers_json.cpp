@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <set>
 
+#include "sim/topology/site_nodes.h"
 #include "sim/topology/topology_json.h"
 
 namespace stepcast {
@@ -20,6 +21,7 @@ std::vector<NodeGroup> nodes_from(std::span<const NodeGroup> all, std::int64_t f
     groups.push_back(std::move(group));
   }
   if (!groups.empty()) groups.back().num_nodes += count;
+  std::erase_if(groups, [](const NodeGroup& group) { return group.num_nodes == 0; });
   return groups;
 }
 
@@ -35,7 +37,7 @@ DataCenter read_data_center(const JsonValue& value, Problems& problems, const To
   for (const DataCenter& before : topology.data_centers) first += before.num_nodes;
   if (const auto fabric = fields.required_child("fabric"))
     center.fabric =
-        read_fabric(*fabric, problems, topology,
+        read_fabric(*fabric, problems, with_groups_of_site(topology, first, center.num_nodes),
                     nodes_from(groups, first, std::max<std::int64_t>(1, center.num_nodes)));
   if (faultless && first > 0 && center.fabric.planes != topology.data_centers.front().fabric.planes)
     fields.reject("fabric", "has planes = " + std::to_string(center.fabric.planes) +

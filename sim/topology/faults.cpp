@@ -6,6 +6,7 @@
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
 #include "sim/topology/shapes/leaf_spine.h"
+#include "sim/topology/site_nodes.h"
 #include "sim/topology/topology_json.h"
 
 namespace stepcast {
@@ -66,11 +67,13 @@ NicSpeeds nic_speeds_in(const FabricSpec& fabric, std::int64_t nics) {
 /// Returns the speeds of the NICs that faults affect. The keys use node indices in the whole
 /// cluster, not in the job.
 NicSpeeds nic_speeds(const Topology& topology) {
-  const std::int64_t nics = max_nics(topology.all_groups());
-  if (topology.data_centers.empty()) return nic_speeds_in(topology.fabric, nics);
+  if (topology.data_centers.empty())
+    return nic_speeds_in(topology.fabric, max_nics(topology.all_groups()));
   NicSpeeds speeds;
   std::int64_t first = 0;
   for (const DataCenter& center : topology.data_centers) {
+    const std::int64_t nics =
+        max_nics(with_groups_of_site(topology, first, center.num_nodes).all_groups());
     for (const auto& [nic, speed] : nic_speeds_in(center.fabric, nics))
       if (nic.first < center.num_nodes) speeds[{first + nic.first, nic.second}] = speed;
     first += center.num_nodes;

@@ -10,6 +10,7 @@
 #include "sim/topology/parts/price_check.h"
 #include "sim/topology/prices.h"
 #include "sim/topology/shapes/leaf_spine.h"
+#include "sim/topology/site_nodes.h"
 
 namespace stepcast {
 namespace {
@@ -43,15 +44,18 @@ void check_switch_networks(const FabricSite& site, PartsCounter& counter) {
 PartsList network_parts(const Topology& topology, std::vector<NodeGroup> groups) {
   PartsCounter counter(topology.hardware);
   const std::vector<const FabricSpec*> fabrics = fabrics_of(topology);
+  std::int64_t first = 0;
   for (std::size_t i = 0; i < fabrics.size(); ++i) {
     const bool has_gateway = !topology.data_centers.empty();
-    const FabricSite site{
-        .topology = topology,
-        .fabric = *fabrics[i],
-        .groups = take_nodes(groups, has_gateway ? topology.data_centers[i].num_nodes : kMostNodes),
-        .nics = nics_of(topology),
-        .switches = switches_of(topology, *fabrics[i]),
-        .has_gateway = has_gateway};
+    const std::int64_t nodes = has_gateway ? topology.data_centers[i].num_nodes : kMostNodes;
+    const Topology own = with_groups_of_site(topology, first, nodes);
+    first += nodes;
+    const FabricSite site{.topology = topology,
+                          .fabric = *fabrics[i],
+                          .groups = take_nodes(groups, nodes),
+                          .nics = nics_of(own),
+                          .switches = switches_of(own, *fabrics[i]),
+                          .has_gateway = has_gateway};
     if (site.groups.empty()) break;
     check_switch_networks(site, counter);
     count_fabric_parts(site, counter);

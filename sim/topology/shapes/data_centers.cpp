@@ -4,7 +4,9 @@
 #include <algorithm>
 #include <limits>
 
+#include "sim/topology/parts/sizing.h"
 #include "sim/topology/shapes/fabric_shape.h"
+#include "sim/topology/site_nodes.h"
 
 namespace stepcast {
 namespace {
@@ -70,6 +72,9 @@ class DataCentersWiring final : public SwitchWiring {
       own.nodes = std::min(center.num_nodes, ports.nodes - node);
       own.built_nodes = center.num_nodes;
       if (own.nodes <= 0) break;
+      const NodeNics nics = nics_of(with_groups_of_site(topology, node, center.num_nodes));
+      own.nics = nics.count;
+      own.nic_bandwidth = nics.bandwidth;
       add_site(center, own, node);
       node += own.nodes;
     }

@@ -5,6 +5,7 @@
 #include <cmath>
 #include <utility>
 
+#include "sim/apps/choose/stragglers/slow_nics.h"
 #include "sim/apps/choose/stragglers/slow_part.h"
 #include "sim/base/numerics/random_draws.h"
 #include "sim/engine/job_run.h"
@@ -101,8 +102,7 @@ Topology with_drawn_links(Topology topology, std::int64_t num_gpus, double devia
                           RandomDraws& draws) {
   std::vector<NodeGroup> nodes = single_nodes(topology, num_gpus);
   for (NodeGroup& group : nodes)
-    group.node.nic_bandwidth =
-        group.node.nic_bandwidth / (1 + deviation * std::abs(draws.normal()));
+    slow_down_nics(group.node, 1 + deviation * std::abs(draws.normal()));
   topology.node_groups = std::move(nodes);
   return topology;
 }

@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "sim/apps/choose/stragglers/slow_nics.h"
 #include "sim/topology/faults.h"
 
 namespace stepcast {
@@ -46,9 +47,7 @@ void require_place(const SlowPart& part, std::int64_t count) {
 void slow_nics(NodeGroup& group, const SlowPart& part) {
   if (group.node.nics == 0)
     throw Error(ErrorKind::kInput, "\"" + to_text(part) + "\": that node has no NICs");
-  group.node.nic_bandwidth = group.node.nic_bandwidth / part.factor;
-  // The factor applies to the delivered bandwidth, which over sockets depends on both rates.
-  group.node.filled_line_rate = group.node.filled_line_rate / part.factor;
+  slow_down_nics(group.node, part.factor);
 }
 
 bool is_fault(const SlowPart& part) { return part.what > SlowPart::What::kNic || part.nic; }

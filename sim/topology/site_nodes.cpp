@@ -1,0 +1,23 @@
+#include "sim/topology/site_nodes.h"
+
+#include <utility>
+
+namespace stepcast {
+
+Topology with_groups_of_site(Topology topology, std::int64_t first, std::int64_t count) {
+  const std::vector<std::int64_t>& places = topology.place_of_node;
+  std::vector<NodeGroup> groups;
+  std::int64_t node = 0;
+  for (const NodeGroup& group : topology.node_groups) {
+    bool is_in_site = false;
+    for (const std::int64_t end = node + group.num_nodes; node < end; ++node) {
+      const std::int64_t place = places.empty() ? node : places[static_cast<std::size_t>(node)];
+      is_in_site |= place >= first && place < first + count;
+    }
+    if (is_in_site) groups.push_back(group);
+  }
+  if (!groups.empty()) topology.node_groups = std::move(groups);
+  return topology;
+}
+
+}  // namespace stepcast
