@@ -4,9 +4,28 @@
 #include <map>
 
 #include "sim/engine/job_run.h"
+#include "sim/predict/ecmp.h"
 #include "sim/predict/hardware.h"
 
 namespace stepcast {
+namespace {
+
+/// Returns the fabric with the routes of a prediction: those of the median ECMP seed.
+Fabric median_fabric(Scenario scenario, const Job& job, const JobCosts& costs,
+                     const SimulateOptions& options) {
+  Fabric first = build_fabric(scenario);
+  if (first.num_route_draws() == 1) return first;
+  std::vector<std::pair<Seconds, int>> times;
+  TimesByRoutes known;
+  for (int seed = 0; seed < first.num_route_draws(); ++seed) {
+    scenario.topology.route_draw = static_cast<std::uint64_t>(seed);
+    times.emplace_back(step_time_of_seed(job, build_fabric(scenario), costs, options, known), seed);
+  }
+  scenario.topology.route_draw = static_cast<std::uint64_t>(Draws(times).middle().second);
+  return build_fabric(scenario);
+}
+
+}  // namespace
 
 NetworkLoad network_load(const Scenario& scenario, const Job& job, const Report& report,
                          SimulateOptions options) {
@@ -14,10 +33,10 @@ NetworkLoad network_load(const Scenario& scenario, const Job& job, const Report&
   options.folding = Folding::kFull;
   options.spans = false;
   options.progress = {};
-  const Fabric fabric = build_fabric(scenario);
   const std::vector<CostModel> models = cost_models(scenario);
-  NetworkLoad load{.peak_of_link = peak_demand(job, fabric, costs_by_device(models, job), {}),
-                   .levels = {}};
+  const JobCosts costs = costs_by_device(models, job);
+  const Fabric fabric = median_fabric(scenario, job, costs, options);
+  NetworkLoad load{.peak_of_link = peak_demand(job, fabric, costs, {}), .levels = {}};
   std::map<LinkKind, double> peaks;
   for (LinkId link = 0; link < fabric.links().size(); ++link) {
     double& peak = peaks[fabric.links()[link].kind];

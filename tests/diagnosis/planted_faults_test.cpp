@@ -2,6 +2,8 @@
 // steps with and without it; the diagnosis sees only the traces with the fault.
 #include <gtest/gtest.h>
 
+#include <numeric>
+
 #include "sim/apps/judge/diagnosis/diagnosis.h"
 #include "tests/diagnosis/traced_text.h"
 #include "tests/support/simulated_trace.h"
@@ -277,6 +279,23 @@ TEST(Causes, QueuedBucketsFollowASlowRankInATraceOfKernelsAlone) {
           .causes.at(0);
   EXPECT_EQ(first.key, "slow_rank");
   EXPECT_NEAR(first.cost.value(), 20 * 410e-6, 2e-4);
+}
+
+TEST(DiagnosedHardware, TimesACollectiveWithTheMedianSeed) {
+  Cluster cluster =
+      load_cluster(R"({"like": "dgx-h100", "num_nodes": 2, "fabric": {"kind": "fat_tree",
+      "nodes_per_leaf": 1, "routing": "hashed", "uplinks": 8, "channels_per_peer": 1}})",
+                   find_library());
+  cluster.topology.seeded_hashing = true;
+  std::vector<std::uint32_t> ranks(16);
+  std::iota(ranks.begin(), ranks.end(), 0u);
+  const auto time_from = [&](std::uint64_t seed) {
+    cluster.topology.route_draw = seed;
+    return Hardware(cluster, 16).collective_time("all_gather", 1 << 30, ranks).value();
+  };
+  // Replacing one seed moves the median by at most one position.
+  for (std::uint64_t seed = 1; seed < 8; ++seed)
+    EXPECT_NEAR(time_from(seed) / time_from(0), 1, 0.05);
 }
 
 }  // namespace

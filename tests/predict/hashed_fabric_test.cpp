@@ -95,6 +95,19 @@ TEST(HashedFabric, MoreQueuePairsOrUplinksNeverLengthenAStepAndAFaultNeverShorte
   }
 }
 
+TEST(NetworkLoad, UsesTheRoutesOfThePrediction) {
+  Scenario scenario =
+      on_small_fabric({"topology.fabric.uplinks=16", "topology.fabric.channels_per_peer=1"});
+  scenario.topology.seeded_hashing = true;
+  const Prediction prediction = predict(scenario);
+  const auto peaks = [&] {
+    return network_load(scenario, prediction.job, prediction.report, {}).peak_of_link;
+  };
+  const auto of_median = peaks();
+  scenario.topology.route_draw = 7;  // A prediction ignores the seed that it starts with.
+  EXPECT_EQ(peaks(), of_median);
+}
+
 TEST(NetworkLoad, FindsThePeakAndTheLostTimeOfAThinSpine) {
   // All eight NICs of a node send to the next node, over uplinks with a quarter of their bandwidth.
   const Overrides thin = {"topology.fabric.routing=sprayed", "topology.fabric.nodes_per_leaf=1",

@@ -6,6 +6,7 @@
 
 #include "sim/base/plain_text.h"
 #include "sim/base/text_encoding.h"
+#include "sim/predict/hardware.h"
 #include "sim/topology/chip_name.h"
 
 namespace stepcast {
@@ -19,6 +20,15 @@ std::int64_t rounded_size(std::int64_t bytes) {
   return (bytes + unit / 2) / unit * unit;
 }
 
+std::vector<Fabric> fabrics_of_other_seeds(Topology topology, const Fabric& first) {
+  std::vector<Fabric> fabrics;
+  for (int seed = 1; seed < first.num_route_draws(); ++seed) {
+    topology.route_draw = static_cast<std::uint64_t>(seed);
+    fabrics.emplace_back(topology, first.num_gpus());
+  }
+  return fabrics;
+}
+
 }  // namespace
 
 Hardware::Hardware(const Scenario& scenario)
@@ -27,6 +37,7 @@ Hardware::Hardware(const Scenario& scenario)
       profile_(scenario.device_profile),
       has_one_device_(scenario.further_devices.empty()),
       fabric_(build_fabric(scenario)),
+      other_seeds_(fabrics_of_other_seeds(topology_with_servers(scenario), fabric_)),
       costs_(cost_models(scenario).front()) {}
 
 Hardware::Hardware(const Cluster& cluster, std::int64_t world_size)
@@ -36,6 +47,7 @@ Hardware::Hardware(const Cluster& cluster, std::int64_t world_size)
       has_one_device_(cluster.topology.has_one_device()),
       fabric_(cluster.topology,
               std::clamp<std::int64_t>(world_size, 1, cluster.topology.num_gpus())),
+      other_seeds_(fabrics_of_other_seeds(cluster.topology, fabric_)),
       costs_(device_, profile_, cluster.network_profile, StackProfile{}) {}
 
 bool Hardware::has_device_of(const RankTimeline& trace) const {
@@ -101,13 +113,21 @@ std::optional<Seconds> Hardware::collective_time(std::string_view operation, std
   if (found == benchmarks_.end()) {
     const std::set<std::uint32_t> distinct(ranks.begin(), ranks.end());
     if (distinct.size() < ranks.size() || *distinct.rbegin() >= fabric_.num_gpus()) return {};
-    found = benchmarks_.emplace(key, Benchmark{{fabric_, with_neighbors(ranks), key.first}}).first;
+    const auto groups = with_neighbors(ranks);
+    Benchmark added;
+    added.groups.emplace_back(fabric_, groups, key.first);
+    for (const Fabric& fabric : other_seeds_) added.groups.emplace_back(fabric, groups, key.first);
+    found = benchmarks_.emplace(key, std::move(added)).first;
   }
   Benchmark& benchmark = found->second;
   const auto [entry, is_new] = benchmark.times.try_emplace(rounded_size(bytes));
-  if (is_new)
-    entry->second =
-        benchmark.groups.run(costs_.network(), Bytes(entry->first), {}).front().together;
+  if (is_new) {
+    std::vector<Seconds> times;
+    for (const ConcurrentBench& groups : benchmark.groups)
+      times.push_back(groups.run(costs_.network(), Bytes(entry->first), {}).front().together);
+    std::ranges::sort(times);
+    entry->second = times[times.size() / 2];
+  }
   return entry->second;
 }
 

@@ -1,6 +1,7 @@
 // Models the cluster of a traced run, to provide the expected times of its collectives and GEMMs.
 #pragma once
 
+#include <deque>
 #include <map>
 #include <optional>
 #include <string>
@@ -35,7 +36,7 @@ class Hardware {
   std::optional<Seconds> kernel_time(const Kernel& kernel) const;
   /// Returns the expected time of a collective among `ranks`, assuming that the other process
   /// groups on the same nodes run it concurrently. Returns nullopt if the operation, size or ranks
-  /// are unknown, or if a rank is not on this cluster.
+  /// are unknown, or if a rank is not on this cluster. The time is the median over the ECMP seeds.
   std::optional<Seconds> collective_time(std::string_view operation, std::int64_t bytes,
                                          const std::vector<std::uint32_t>& ranks);
   /// Returns the fraction of its throughput that a kernel of `kernel_class` loses while a
@@ -45,7 +46,7 @@ class Hardware {
 
  private:
   struct Benchmark {
-    ConcurrentBench groups;
+    std::deque<ConcurrentBench> groups = {};     ///< by ECMP seed
     std::map<std::int64_t, Seconds> times = {};  ///< keyed by message size in bytes
   };
   std::vector<std::vector<std::uint32_t>> with_neighbors(
@@ -56,6 +57,7 @@ class Hardware {
   DeviceProfile profile_;
   bool has_one_device_;
   Fabric fabric_;
+  std::vector<Fabric> other_seeds_;  // `fabric_` with ECMP seeds 1, 2, ..., if its routes have any
   CostModel costs_;
   std::map<std::pair<BenchOp, std::vector<std::uint32_t>>, Benchmark> benchmarks_;
 };
