@@ -187,7 +187,11 @@ std::optional<JsonValue> References::with_base(const JsonValue& value, ShippedFi
   if (!base) return base;
   if (sites.empty()) return inheriting(value, *base, has_list(value, "node_groups"));
 
-  // Sites that are like different clusters also become node groups.
+  // Sites with different nodes also become node groups. A site without "like" has the topology's.
+  const JsonValue own = inheriting(value, *base, false);
+  const bool has_own_nodes =
+      (value.member("node") || value.member("device")) &&
+      std::ranges::any_of(sites, [](const JsonValue& site) { return !site.member("like"); });
   std::vector<JsonValue> groups;
   bool is_mixed = false;
   for (JsonValue& site : sites) {
@@ -195,22 +199,34 @@ std::optional<JsonValue> References::with_base(const JsonValue& value, ShippedFi
     const auto cluster = name ? open(*name) : base;
     if (!cluster || (name && !check_site(*name, *cluster, *base, value, problems_)))
       return std::nullopt;
-    is_mixed = is_mixed || (name && merged_json(*cluster, {}) != merged_json(*base, {}));
+    is_mixed = is_mixed ||
+               (name && (has_own_nodes || merged_json(*cluster, {}) != merged_json(*base, {})));
     const JsonValue whole = inheriting(site, *cluster, false);
+    const JsonValue group = name ? whole : inheriting(site, own, false);
     std::vector<std::string> not_of_site, not_of_group;
-    for (const std::string& key : whole.keys()) {
+    for (const std::string& key : whole.keys())
       if (key != "fabric" && !site.member(key)) not_of_site.push_back(key);
+    for (const std::string& key : group.keys())
       if (!is_listed(key, "num_nodes node device device_profile price_per_gpu_hour"))
         not_of_group.push_back(key);
-    }
-    groups.push_back(whole.over(whole, std::move(not_of_group)));
+    groups.push_back(group.over(group, std::move(not_of_group)));
     if (name || !site.member("fabric")) site = whole.over(whole, std::move(not_of_site));
   }
   const bool has_groups = has_list(value, "node_groups");
   const JsonValue merged = inheriting(value, *base, is_mixed || has_groups)
                                .with_list("data_centers", *list, std::move(sites));
-  return is_mixed && !has_groups ? merged.with_list("node_groups", *list, std::move(groups))
-                                 : merged;
+  if (!is_mixed || has_groups) return merged;
+  // The groups replace the top-level fields that they repeat. The reader rejects any others.
+  std::vector<std::string> repeated;
+  if (has_own_nodes) repeated.emplace_back("node");
+  const auto nodes_of = [](const JsonValue& object) {
+    const auto count = object.member("num_nodes");
+    return static_cast<double>(count ? count->as_integer().value_or(0) : 0);
+  };
+  double nodes = 0;
+  for (const JsonValue& group : groups) nodes += nodes_of(group);
+  if (nodes == nodes_of(value)) repeated.emplace_back("num_nodes");
+  return merged.over(*base, std::move(repeated)).with_list("node_groups", *list, std::move(groups));
 }
 
 std::optional<JsonValue> References::follow_one(const JsonValue& value, ShippedFile shipped) {

@@ -9,6 +9,7 @@
 #include "sim/base/fields/field_spec.h"
 #include "sim/base/file_io.h"
 #include "sim/base/fingerprint.h"
+#include "sim/base/json_merge.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/text/number_suffix.h"
@@ -211,6 +212,12 @@ class Copy {
       const auto found = std::ranges::find(changes->below, key, &FieldChanges::key);
       return found == changes->below.end() ? nullptr : &*found;
     };
+    if (const FieldChanges* sites = change_of("data_centers");
+        part == Part::kTopology && value && sites && sites->value && sites->value->is_array()) {
+      FieldChanges rest = *changes;
+      rest.at("data_centers").value.reset();
+      return object(with_sites(*value, *changes), part, &rest, depth);
+    }
     if (part == Part::kTopology && changes && value)
       value = value->over(*value, outdated_topology_keys(*value, changes->paths()));
     const std::vector<std::string> keys = value ? value->keys() : std::vector<std::string>{};
@@ -280,9 +287,31 @@ class Copy {
     const bool is_given = value.is_string() && file_of(value).empty() && value.path().empty();
     auto root = is_given ? open_part(*value.as_string(), references_.shipped(), reference.shipped)
                          : references_.follow(value, reference.shipped);
-    for (const JsonValue* layer = root ? &*root : nullptr; layer; layer = layer->base())
-      if (layer->path().empty() && !file_of(*layer).empty()) note(file_of(*layer));
+    if (!root) return root;
+    note_layers(*root);
+    if (const auto sites = root->member("data_centers"))
+      for (const JsonValue& site : sites->elements()) note_layers(site);
     return root;
+  }
+
+  /// Returns a topology that is "like" `topology`, and has the data centers that `changes` set.
+  std::optional<JsonValue> with_sites(const JsonValue& topology, const FieldChanges& changes) {
+    std::vector<std::pair<std::string, Text>> members;
+    for (const FieldChanges& change : changes.below)
+      if (change.value && is_listed(change.key, "data_centers network_profile"))
+        members.emplace_back(quoted(change.key) + ": ",
+                             Text{.text = merged_json(*change.value, {})});
+    // Two documents keep the paths in each relative to their own folder.
+    const JsonValue like =
+        parse_json("{\"like\": " + merged_json(topology, {}) + "}", file_of(topology)).root();
+    return follow(parse_json(joined('{', members, '}', 0).text, "").root().over(like),
+                  *reference_at(Part::kScenario, "topology"));
+  }
+
+  /// Adds the files of `value` and of all that it is "like" to `files_`.
+  void note_layers(const JsonValue& value) {
+    for (const JsonValue* layer = &value; layer; layer = layer->base())
+      if (layer->path().empty() && !file_of(*layer).empty()) note(file_of(*layer));
   }
 
   void note(const std::string& file) {
