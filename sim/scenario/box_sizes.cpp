@@ -162,12 +162,11 @@ ResizedNodes resized_nodes(const std::string& name, std::int64_t gpus, const Lib
     for (const auto& [key, value] : members_of_box(node, gpus))
       if (stated.member(key) && !key.starts_with("nic"))
         resized.changes.push_back("topology.node." + key + "=" + (value.empty() ? "null" : value));
-    // Scale the NIC count with the GPU count. The gcd ensures that the NIC count divides the GPU
-    // count.
+    // Scale the NIC count with the GPU count. Fewer NICs than GPUs must divide them.
+    const std::int64_t nics = std::max<std::int64_t>(1, node.nics * gpus / node.gpus);
     if (node.nics > 0)
-      resized.changes.push_back(
-          "topology.node.nics=" +
-          std::to_string(std::gcd(gpus, std::max<std::int64_t>(1, node.nics * gpus / node.gpus))));
+      resized.changes.push_back("topology.node.nics=" +
+                                std::to_string(nics > gpus ? nics : std::gcd(gpus, nics)));
   }
   if (node.nics > 0 && (topology.num_nodes > 1 || num_nodes <= 1)) return resized;
   resized.changes.push_back("topology.num_nodes=" +

@@ -215,6 +215,21 @@ void require_clear_count(const FieldFlag& flag, const std::string& text) {
     throw Error(ErrorKind::kUsage, first_name(flag) + ": " + error, {first_name(flag)});
 }
 
+/// Gives a server without NICs one for the network `kind`, unless that is the plain Ethernet which
+/// `nodes` assumes already. The other networks are not sold at its 10 Gb/s.
+void assume_nic_of(const NetworkKind& kind, const Topology& server, ResizedNodes& nodes) {
+  if (server.node.nics > 0 || kind.queue_pairs > 0 || kind.profile == "nccl-tcp") return;
+  const double stated = server.node.nic_bandwidth.value() * 8 / 1e9;
+  const std::string speed = number_text(stated > 0 ? stated : 100, 6) + " Gb/s";
+  std::erase_if(nodes.changes, overrides_within("topology.node.nic_bandwidth"));
+  nodes.changes.push_back("topology.node.nic_bandwidth=" + speed);
+  if (server.network_profile.empty())
+    nodes.changes.push_back("topology.network_profile=" + std::string(kind.profile));
+  nodes.assumption = "assumed: " + speed + " " + std::string(kind.label) +
+                     " between nodes, because " + server.name +
+                     " has no network; topology.node.nic_bandwidth changes that";
+}
+
 }  // namespace
 
 std::string field_of_flag(std::string_view name) {
@@ -523,7 +538,14 @@ std::string ScenarioArguments::topology_for(const std::string& flag, const Libra
 
 std::int64_t ScenarioArguments::gpus_of_nodes(const Library& library) const {
   if (nodes_ == 0 || gpus_per_node_ > 0) return nodes_ * gpus_per_node_;
-  return nodes_ * load_topology(topology_for("--nodes", library), library).node.gpus;
+  const Topology topology = load_topology(topology_for("--nodes", library), library);
+  std::int64_t gpus = 0, left = nodes_;
+  for (const NodeGroup& group : topology.node_groups) {
+    const std::int64_t taken = std::min(left, group.num_nodes);
+    gpus += taken * group.node.gpus;
+    left -= taken;
+  }
+  return gpus + left * topology.node.gpus;
 }
 
 ResizedNodes ScenarioArguments::resized(const Library& library) const {
@@ -538,6 +560,9 @@ ResizedNodes ScenarioArguments::resized(const Library& library) const {
     gpus = server.node.gpus;
   }
   ResizedNodes nodes = resized_nodes(topology, gpus, library, nodes_);
+  if (!network_.empty())
+    assume_nic_of(network_kind_named(network_, "--network"), load_topology(topology, library),
+                  nodes);
   // A GPU name such as "h100" may resolve to a different topology later, but `nodes.changes` is
   // valid only for the current one. So set that topology explicitly.
   if (const std::string machine = library_name(topology, library, &Library::topology_file);
