@@ -28,6 +28,11 @@ ShownRoute find_route(const NetworkSurvey& survey, const std::string& ends) {
   const Fabric& fabric = survey.fabric;
   ShownRoute route;
   std::tie(route.from, route.to) = ends_of_route(ends, fabric.num_gpus());
+  // In a rail-only fabric, GPU 0 may reach only the first host of a rack.
+  if (const std::int64_t last = fabric.num_nodes() - 1;
+      ends.empty() && last > 0 && survey.topology.fabric.kind == FabricKind::kRailOnly)
+    route.to =
+        std::min(route.to, fabric.first_gpu_of(last) + gpus_sharing_nics(fabric.node(last)) - 1);
   const auto name = [&](std::uint32_t vertex) {
     return fabric.name_of(survey.graph.vertices[vertex]);
   };

@@ -1,6 +1,7 @@
 // The JSON of `stepcast topology`.
 #include "sim/base/json_writer.h"
 #include "sim/base/messages/message_json.h"
+#include "sim/predict/described/input_warnings.h"
 #include "sim/report/facts_report.h"
 #include "sim/report/owned_cost.h"
 #include "sim/report/parts_report.h"
@@ -123,6 +124,11 @@ void write_analysis(JsonWriter& json, const TopologyView& view) {
 
 std::vector<Note> view_warnings(const NetworkSurvey& survey) {
   std::vector<Note> warnings = survey.parts.warnings;
+  for (const Problem& problem : input_warnings(survey.topology))
+    if (problem.code == "assumed_host_power")
+      warnings.push_back(warning_note("assumed_host_power",
+                                      problem.path + " " + problem.message + ".",
+                                      {{"path", problem.path}}));
   const std::string reason =
       " is not computed, since the graph is too large; --gpus selects a part of it.";
   if (!survey.report.has_bisection)

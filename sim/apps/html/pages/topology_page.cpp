@@ -1,5 +1,6 @@
 #include "sim/apps/html/pages/topology_page.h"
 
+#include <algorithm>
 #include <vector>
 
 #include "sim/apps/html/drawing/topology_svg.h"
@@ -110,6 +111,9 @@ std::string topology_page(const NetworkSurvey& survey, const Switchgear& gear,
                hourly > 0 ? printed("%.2f USD/h", hourly) : "not stated",
                printed("plus electricity of %.2f USD/h at peak", upkeep.peak_electricity.value())},
               {"power at peak", to_text(upkeep.peak), to_text(upkeep.idle) + " with idle GPUs"}});
+  if (std::ranges::any_of(topology.all_groups(),
+                          [](const NodeGroup& group) { return group.node.is_host_power_assumed; }))
+    page.paragraph("host_power is assumed, because the topology does not set it.");
   add_parts_section(page, survey.parts);
   add_prices(page, topology, gear);
   add_levels(page, survey.levels);
