@@ -23,6 +23,9 @@ OWNED = {"name": "hall", "device": "H200-SXM-141GB", "num_nodes": 2, "network_pr
                   "nic_bandwidth": "400 Gb/s", "host_power": "3000 W"},
          "fabric": {"kind": "fat_tree", "nodes_per_leaf": 1},
          "server_purchase_price": "290000 USD", "electricity_price": "0.12 USD/kWh"}
+SITES = {"wan": [{"a": "e", "b": "w", "bandwidth": "800 Gb/s"}],
+         "data_centers": [{"name": "e", "num_nodes": 1}, {"name": "w", "num_nodes": 1, "like": "dgx-h200"}]}
+THIN = {"kind": "fat_tree", "nodes_per_leaf": 1, "oversubscription": 32}
 
 
 class Commands(unittest.TestCase):
@@ -97,6 +100,8 @@ class OwnTopologies(Commands):
         view = self.text("topology own.json")
         self.assertIn("10.5 kW at peak", view)  # 8 x 700 W x 1.5, at a PUE of 1.25
         self.assertIn("host_power is assumed", view)
+        self.assertIn("assumed_host_power", self.text("topology own.json --json --report own.html"))
+        self.assertIn("host_power is assumed", (self.folder / "own.html").read_text())
 
     def test_sites_can_be_like_shipped_clusters(self) -> None:
         def sites(east: Any, west: Any) -> Any:
@@ -115,9 +120,60 @@ class OwnTopologies(Commands):
         self.assertIn("all sites share one", self.errors(sites(h100, {"like": "aws-p5"})))
         self.assertIn("refer to itself", self.errors(sites(h100, {"like": "own.json"})))
 
+    def step(self, flags: str) -> float:
+        return float(self.json(f"predict {MODEL} --mbs 1 --tp 1 --pp 1 --zero-stage 1 {flags}")["step_time_s"])
+
+    def test_sites_without_like_have_the_top_level_nodes(self) -> None:
+        for base in ({}, {"like": "dgx-h100"}):
+            self.write({**base, **SITES, "device": "H800-SXM-80GB", "device_profile": None, "num_nodes": 2,
+                        "node": {"gpus": 4, "nics": 4}})
+            self.assertIn("4 x H800-SXM-80GB and 8 x H200", self.text("topology own.json"))
+            self.assertIn("8 x H200", self.text(f"predict {MODEL} --topology own.json --nodes 2 --mbs 1"))
+
+    def test_racks_with_a_rail_per_nic_can_be_shown(self) -> None:
+        self.write({"like": "gb200-nvl72", "num_nodes": 2, "fabric": {"kind": "rail_only"}})
+        self.assertIn("route from GPU 0 to GPU 75", self.text("topology own.json --report own.html"))
+
+    def test_sites_can_be_set_and_frozen(self) -> None:
+        self.write({"like": "dgx-h100", **SITES})
+        sets = " ".join(f"--set 'topology.{key}={json.dumps(value)}'" for key, value in SITES.items())
+        for topology in ("own.json", f"dgx-h100 {sets}"):
+            step = self.step(f"--gpus 16 --topology {topology} --freeze frozen.json")
+            self.assertEqual(step, self.step("--gpus 16 --topology own.json"))
+            self.assertEqual(step, self.json("predict frozen.json")["step_time_s"])
+            self.assertIn("dgx-h200.json", str(json.loads((self.folder / "frozen.json").read_text())["quote"]))
+            (self.folder / "frozen.json").unlink()
+
+    def test_the_nics_of_another_site_do_not_size_the_uplinks(self) -> None:
+        east = {"like": "dgx-a100", "name": "e", "num_nodes": 2, "fabric": THIN}
+        self.write(east)
+        alone = self.step("--topology own.json --gpus 16")
+        for west in ("dgx-h200", "gb200-nvl72"):
+            self.write({**SITES, "data_centers": [east, {"like": west, "name": "w", "num_nodes": 1}]})
+            self.assertAlmostEqual(self.step("--topology own.json --gpus 16") / alone, 1, 3)
+
+    def test_slow_nics_do_not_slow_the_uplinks(self) -> None:
+        self.write({"like": "dgx-h100", "num_nodes": 2, "fabric": THIN})
+        flags = "--topology own.json --gpus 16"
+        self.assertLess(self.step(f"{flags} --slow 'nic 0 = 2' --slow 'nic 1 = 2'"), 1.01 * self.step(flags))
+
+    def test_a_smaller_node_keeps_the_nics_of_its_gpus(self) -> None:
+        steps = []
+        for nics, speed in ((32, "10 Gb/s"), (8, "40 Gb/s")):
+            self.write({"like": "dgx-h100", "node": {"nics": nics, "nic_bandwidth": speed},
+                        "fabric": {"kind": "single_switch"}})
+            steps.append(self.step("--topology own.json --nodes 2 --gpus-per-node 4"))
+        self.assertAlmostEqual(steps[0] / steps[1], 1, 2)
+
+    def test_repeated_servers_get_a_nic_of_the_named_network(self) -> None:
+        flags = "--topology l40s --nodes 2 --network infiniband"
+        self.assertEqual(self.step(flags), self.step(f"{flags} --set topology.node.nic_bandwidth=100Gb/s"))
+        self.assertLess(self.step(flags), self.step(f"{flags} --set topology.node.nic_bandwidth=10Gb/s"))
+
     def test_any_server_can_be_repeated(self) -> None:
         self.write({"like": "dgx-h100", "num_nodes": 1, "fabric": None})
-        for name, nodes, gpus in (("l40s", 2, 16), ("4090", 2, 16), ("own.json", 2, 16), ("rtx4090-1", 128, 128)):
+        for name, nodes, gpus in (("l40s", 2, 16), ("4090", 2, 16), ("own.json", 2, 16), ("rtx4090-1", 128, 128),
+                                  ("t4", 3, 12)):
             with self.subTest(name):
                 self.assertIn(f" {gpus} x ", self.text(f"memory {MODEL} --topology {name} --nodes {nodes} --mbs 1"))
 
