@@ -11,6 +11,7 @@ import shutil
 import subprocess
 import sys
 
+from stepcast_capture import nvml
 from stepcast_capture.patching import Call, replaces
 from stepcast_capture.settings import UNSUPPORTED, Settings, fail, say
 
@@ -39,6 +40,7 @@ def hide_gpus(settings: Settings) -> None:
     if VISIBLE in os.environ:
         os.putenv(SCRIPTS_VISIBLE, os.environ[VISIBLE])
     os.putenv(VISIBLE, NO_GPU)
+    nvml.install(settings)  # NVML ignores that variable.
 
     def under_other_name(call: Call, name: str | bytes) -> None:
         call(name=SCRIPTS_VISIBLE if os.fsdecode(name) == VISIBLE else name)

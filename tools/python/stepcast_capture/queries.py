@@ -9,7 +9,7 @@ from typing import Any, NoReturn
 
 import torch
 
-from stepcast_capture import stand_in
+from stepcast_capture import nvml, stand_in
 from stepcast_capture.call_site import source_line
 from stepcast_capture.guesses import Findings
 from stepcast_capture.patching import replace, replace_if_present, returning, supply
@@ -17,7 +17,8 @@ from stepcast_capture.settings import UNSUPPORTED, Settings, fail
 from stepcast_capture.streams import Stream, StreamContext
 from stepcast_capture.values import tensors_in
 
-SENSORS = {"power_draw": 300_000, "temperature": 50, "clock_rate": 1500, "memory_usage": 0, "device_memory_used": 0}
+SENSORS = {"power_draw": nvml.SENSORS["PowerUsage"], "temperature": nvml.SENSORS["Temperature"],
+           "clock_rate": nvml.SENSORS["ClockInfo"], "memory_usage": 0, "device_memory_used": 0}
 ANSWERS: dict[str, Any] = {
     **dict.fromkeys("reset_accumulated_host_memory_stats reset_peak_host_memory_stats "
                     "reset_max_memory_cached seed_all check_error _record_memory_history _dump_snapshot".split()),
@@ -84,7 +85,7 @@ def _compiled_kernel(kernel_source: str, kernel_name: str, *options: Any, **keyw
 def install(settings: Settings, findings: Findings) -> None:
     def sensor(name: str) -> Callable[..., int]:
         def read(device: Any = None) -> int:
-            findings.warn("constant_sensors", "there is no GPU, so its sensors read constant values")
+            nvml.warn_of_sensors()
             return SENSORS[name]
         return read
 
