@@ -69,11 +69,13 @@ KernelKind gemm_kind(const RecordedOperator& op, bool is_transposed) {
   return is_transposed ? KernelKind::kGemmWgrad : KernelKind::kGemmDgrad;
 }
 
+/// Returns the kernels of a GEMM. Devices state no INT8 throughput, so it is assumed to be fp16's.
+template <bool kIsInt8 = false>
 Kernels recorded_gemm(const RecordedOperator& op, const RankHeader& header, std::size_t first) {
   const RecordedTensor &a = input_of(op, first, 2, 2), &b = input_of(op, first + 1, 2, 2);
   const std::int64_t packed = a.dtype == Dtype::kFp4 ? 2 : 1;
   return product(op, gemm_kind(op, a.layout == TensorLayout::kTransposed),
-                 arithmetic_dtype(a, header.tf32_matmul),
+                 kIsInt8 ? Dtype::kFp16 : arithmetic_dtype(a, header.tf32_matmul),
                  {a.shape[0], b.shape[1], a.shape[1] * packed, 1});
 }
 
@@ -189,8 +191,9 @@ using Form = ShapedOperator::Form;
 constexpr KernelKind kFusedForward = KernelKind::kFlashAttentionForward;
 constexpr KernelKind kFusedBackward = KernelKind::kFlashAttentionBackward;
 constexpr ShapedOperator kShapedOperators[] = {
-    {"aten.mm aten._scaled_mm aten._scaled_mm_v2", Form::kGemm, 0, recorded_gemm},
-    {"aten.addmm aten.addmm_ aten._addmm_activation", Form::kGemm, 1, recorded_gemm},
+    {"aten.mm aten._scaled_mm aten._scaled_mm_v2", Form::kGemm, 0, recorded_gemm<>},
+    {"aten._int_mm", Form::kGemm, 0, recorded_gemm<true>},
+    {"aten.addmm aten.addmm_ aten._addmm_activation", Form::kGemm, 1, recorded_gemm<>},
     {"aten.bmm", Form::kGemm, 0, recorded_batched_gemm},
     {"aten.baddbmm aten.baddbmm_", Form::kGemm, 1, recorded_batched_gemm},
     {"aten._grouped_mm aten._scaled_grouped_mm", Form::kGroupedGemm, 0, recorded_grouped_gemm},

@@ -33,6 +33,14 @@ def scale(x):
     launch("scale", [x], [x])
     return x
 """
+NVML_QUERIES = """from ctypes import *
+from pynvml import nvmlLib as nvml
+handle, name, count, index = POINTER(c_int)(), create_string_buffer(96), c_uint(), c_uint()
+assert not any([nvml.nvmlInitWithFlags(0), nvml.nvmlDeviceGetHandleByIndex_v2(c_uint(2), byref(handle)),
+                nvml.nvmlDeviceGetName(handle, name, c_uint(96)), nvml.nvmlDeviceGetCount_v2(byref(count)),
+                nvml.nvmlDeviceGetIndex(handle, byref(index))])
+print(name.value.decode().upper(), count.value, index.value, nvml.nvmlDeviceGetSerial(handle, name, c_uint(96)))
+"""
 PACKAGES = "apex,bitsandbytes,flash_attn,xformers"
 ADVICE = """from megatron.layers import build
 from stepcast_capture.stand_in import advice_for
@@ -76,6 +84,13 @@ class Offload(InAFolder):
             "from torch.distributed import fsdp\n"
             "fsdp.FullyShardedDataParallel(None, cpu_offload=fsdp.CPUOffload(True))\n")
         self.assert_refused(self.capture("fsdp1.py", 1), 6, "fsdp1.py:2: capture does not support FSDP1's cpu_offload")
+
+
+class Driver(InAFolder):
+    def test_nvml_describes_the_simulated_gpu(self) -> None:
+        (self.folder / "pynvml.py").write_text("nvmlLib = None\n")
+        (self.folder / "asking.py").write_text(NVML_QUERIES)
+        self.assertRegex(self.capture("asking.py", 4).done.stderr, r"\nNVIDIA \S*H100.* 4 2 3\n")
 
 
 class Attention(InAFolder):
@@ -143,6 +158,16 @@ class StandIns(InAFolder):
         weights = quantized * 9 / 16 + 2 * others + 4 * adapters
         self.assertAlmostEqual(resident["parameters_bytes"], weights, delta=20_000)
         self.assertEqual(resident["optimizer_state_bytes"], 2 * adapters + 8 * 512 + 2 * 1024)
+
+    def test_8_bit_weights_have_a_byte_each_and_integer_gemms(self) -> None:
+        capture = self.capture("libraries.py int8", 1, "--with", "bitsandbytes")
+        self.assertEqual(capture.warnings, [])
+        quantized, others, adapters = 2 * (4 * 256 * 256 + 3 * 256 * 1024), 2 * 8192 * 256 + 5 * 256, 4 * 16 * 256
+        self.assertEqual(capture.report["parameters"], quantized + others + adapters)
+        self.assertEqual(capture.gemm_flops("aten._int_mm"), 2 * quantized * 1024)
+        rows = 2 * (5 * 256 + 2 * 1024)  # Each has a scale in fp32.
+        self.assertAlmostEqual(capture.report["stages"][0]["at_peak"]["parameters_bytes"],
+                               quantized + 4 * rows + 2 * others + 4 * adapters, delta=20_000)
 
     def test_a_missing_package_is_named_and_a_user_adds_its_stand_in(self) -> None:
         self.assert_refused(self.capture("extension.py", 1), 3, "If my_kernels is a package of GPU kernels", "--with")

@@ -17,6 +17,7 @@ from stepcast_capture.settings import UNSUPPORTED, fail
 Options = dict[str, Any]
 SPREADING_MAPS = ("auto", "balanced", "balanced_low_0")  # the values of device_map that use every GPU
 ONE_DEVICE = "give each rank one GPU, with DDP, FSDP or tp_plan, or capture with --gpus 1"
+OLDEST_TRANSFORMERS = (4, 40)
 NOTHING_LOADED: Options = {"missing_keys": [], "unexpected_keys": [], "mismatched_keys": [], "error_msgs": []}
 
 
@@ -76,31 +77,57 @@ def _device_of(model: Any, device_map: Any, max_memory: Any) -> Any:
     return torch.device(places.pop().partition(":")[0])
 
 
-def _keep_in_fp32(model: Any, dtype: Any) -> None:
+def _keep_in_fp32(model: Any, dtype: Any, is_quantized: bool) -> None:
     """Casts the weights that the model's class excludes from half precision, as loading them does."""
-    for pattern, kept in model._get_dtype_plan(dtype).items() if hasattr(model, "_get_dtype_plan") else ():
+    if hasattr(model, "_get_dtype_plan"):
+        plan = model._get_dtype_plan(dtype)
+    else:
+        names = [*((dtype == torch.float16 or is_quantized) and model._keep_in_fp32_modules or ()),
+                 *(getattr(model, "_keep_in_fp32_modules_strict", None) or ())]
+        plan = {rf"(^|\.){name}($|\.)": torch.float32 for name in names}
+    for pattern, kept in plan.items():
         for name, weight in model.named_parameters():
             if re.search(pattern.replace("*", ".*"), name):
                 weight.data = weight.data.to(kept)
 
 
+def _quantization_of(options: Options) -> Any:
+    """Removes the quantization_config from `options`, or the keywords such as load_in_8bit that abbreviate it."""
+    given, bits = options.pop("quantization_config", None), _taken(options, "load_in_4bit load_in_8bit")
+    if not any(bits.values()):
+        return given
+    if given is not None:
+        raise ValueError("from_pretrained() takes either quantization_config, or load_in_4bit or load_in_8bit")
+    from transformers import BitsAndBytesConfig
+    return BitsAndBytesConfig(**bits, **_taken(options, " ".join(inspect.signature(BitsAndBytesConfig).parameters)))
+
+
 def _quantize(model: Any, config: Any) -> None:
-    """Replaces the model's linear layers with bitsandbytes' Linear4bit, as Transformers does for load_in_4bit."""
+    """Replaces the model's linear layers with those of bitsandbytes, as Transformers does."""
     from transformers.pytorch_utils import Conv1D
     from transformers.quantizers import AutoHfQuantizer
     quantizer = AutoHfQuantizer.from_config(config, pre_quantized=False)
-    config = quantizer.quantization_config
-    if not getattr(config, "load_in_4bit", False):
-        fail(f"{source_line()}: of quantized weights, capture supports only the 4 bits of bitsandbytes under "
+    config = model.config.quantization_config = quantizer.quantization_config
+    if not getattr(config, "load_in_4bit", False) and not getattr(config, "load_in_8bit", False):
+        fail(f"{source_line()}: of quantized weights, capture supports only those of bitsandbytes under "
              "Transformers; describe the job to `stepcast predict`", UNSUPPORTED)
-    from bitsandbytes.nn import Linear4bit
-    kept = quantizer.get_modules_to_not_convert(model, config.llm_int8_skip_modules, model._keep_in_fp32_modules)
+    from bitsandbytes.nn import Linear4bit, Linear8bitLt
+    skipped = config.llm_int8_skip_modules
+    if hasattr(quantizer, "get_modules_to_not_convert"):
+        kept = quantizer.get_modules_to_not_convert(model, skipped, model._keep_in_fp32_modules)
+    else:
+        from transformers.integrations import get_keys_to_not_convert
+        kept = [*(get_keys_to_not_convert(model) if skipped is None else skipped), *(model._keep_in_fp32_modules or ())]
     for path, layer in list(model.named_modules()):
         if type(layer) in (torch.nn.Linear, Conv1D) and not any(f".{name}." in f".{path}." for name in kept):
             inputs, outputs = layer.weight.shape if type(layer) is Conv1D else layer.weight.shape[::-1]
-            model.set_submodule(path, Linear4bit(
-                inputs, outputs, layer.bias is not None, config.bnb_4bit_compute_dtype,
-                config.bnb_4bit_use_double_quant, config.bnb_4bit_quant_type, config.bnb_4bit_quant_storage))
+            sizes = inputs, outputs, layer.bias is not None
+            if config.load_in_8bit:
+                quantized = Linear8bitLt(*sizes, config.llm_int8_has_fp16_weight, config.llm_int8_threshold)
+            else:
+                quantized = Linear4bit(*sizes, config.bnb_4bit_compute_dtype, config.bnb_4bit_use_double_quant,
+                                       config.bnb_4bit_quant_type, config.bnb_4bit_quant_storage)
+            model.set_submodule(path, quantized)
     torch.nn.Module.cuda(model)
     vars(model).update(is_quantized=True, quantization_method=config.quant_method, hf_quantizer=quantizer)
     quantizer.postprocess_model(model)
@@ -144,13 +171,36 @@ def _configuration(cls: Any, name: Any, given: Any, place: Options, options: Opt
     return config, {key: value for key, value in unused.items() if key in options}
 
 
+def _release_of_transformers() -> tuple[int, ...]:
+    from transformers import __version__ as version
+    release = tuple(map(int, version.split(".")[:2]))
+    if release < OLDEST_TRANSFORMERS:
+        refuse(f"Transformers {version}", "install {}.{} or later".format(*OLDEST_TRANSFORMERS))
+    return release
+
+
+def _dtype_option(config: Any, own: Options, is_quantized: bool, release: tuple[int, ...]) -> Options:
+    """Returns the one keyword that gives _from_config() the dtype in which this release loads the model."""
+    key = "dtype" if release >= (4, 56) else "torch_dtype"
+    if release >= (5, 0):
+        return {key: _dtype_of(own, config.dtype, "auto")}
+    dtype = _dtype_of(own, getattr(config, key), torch.float16 if is_quantized else None) or torch.get_default_dtype()
+    # The parts of a multimodal model would otherwise get the dtypes of their own configurations.
+    for part in (config, *(getattr(config, name) for name in config.sub_configs)) if release >= (4, 49) else ():
+        if part is not None:
+            setattr(part, key, dtype)
+    if is_quantized:
+        config._pre_quantization_dtype = dtype  # Attention layers cast their inputs to it for FlashAttention.
+    return {key: dtype}
+
+
 def _transformers_without_weights(module: Any) -> None:
     original = module.PreTrainedModel.from_pretrained
 
     def from_pretrained(cls: Any, pretrained_model_name_or_path: Any, *model_args: Any, **options: Any) -> Any:
         name, options = pretrained_model_name_or_path, TRANSFORMERS.checked(original, options)
-        place = _file_options(options)
-        own = _taken(options, "config dtype torch_dtype device_map max_memory quantization_config generation_config "
+        release, place, quantization = _release_of_transformers(), _file_options(options), _quantization_of(options)
+        own = _taken(options, "config dtype torch_dtype device_map max_memory generation_config "
                               "output_loading_info adapter_kwargs fusion_config use_flash_attention_2")
         if own.get("adapter_kwargs", {}).get("_adapter_model_path"):
             refuse(f"the adapter in {name}", "load the base model, and then the adapter with PEFT")
@@ -164,19 +214,19 @@ def _transformers_without_weights(module: Any) -> None:
             from transformers.fusion_mapping import register_fusion_patches
             config.fusion_config = fusions
             register_fusion_patches(cls, config, fusions)
-        # Since Transformers 5.0, dtype defaults to "auto". Only those versions have the class PreTrainedConfig.
-        dtype = _dtype_of(own, getattr(config, "dtype", None) or vars(config).get("torch_dtype"),
-                          "auto" if hasattr(module, "PreTrainedConfig") else None)
+        quantization = quantization or getattr(config, "quantization_config", None)
+        dtype = _dtype_option(config, own, bool(quantization), release)
         options.update(zip(list(inspect.signature(cls.__init__).parameters)[2:], model_args))
-        kernels.setdefault("attn_implementation", config._attn_implementation)
-        model = cls._from_config(config, dtype=dtype, **kernels, **options).eval()
-        _keep_in_fp32(model, dtype)
+        # In older releases, config._attn_implementation reads "eager" until the model has chosen, usually SDPA.
+        kernels.setdefault("attn_implementation", getattr(config, "_attn_implementation_internal", None))
+        model = cls._from_config(config, **dtype, **kernels, **options).eval()
+        _keep_in_fp32(model, next(iter(dtype.values())), bool(quantization))
         if model.can_generate():  # Load the generation config too, since scripts read Whisper's language list from it.
             with contextlib.suppress(OSError):
                 model.generation_config = copy.deepcopy(own.get("generation_config")) or \
                     type(model.generation_config).from_pretrained(name, **place)
         device = _device_of(model, device_map, own.get("max_memory"))
-        if quantization := own.get("quantization_config") or getattr(config, "quantization_config", None):
+        if quantization:
             if distribution:
                 refuse("quantization_config together with tp_plan or distributed_config", "remove one of them")
             _quantize(model, quantization)

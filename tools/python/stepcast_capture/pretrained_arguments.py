@@ -59,7 +59,7 @@ TRANSFORMERS = Arguments(
     honored=f"pretrained_model_name_or_path config {FILE_OPTIONS} use_auth_token dtype torch_dtype device_map "
             "max_memory quantization_config attn_implementation use_flash_attention_2 experts_implementation "
             "allow_all_kernels fusion_config generation_config output_loading_info distributed_config device_mesh "
-            "tp_plan tp_size adapter_kwargs",
+            "tp_plan tp_size adapter_kwargs load_in_4bit load_in_8bit",
     without_effect={
         "state_dict variant use_safetensors weights_only disable_mmap ignore_mismatched_sizes key_mapping from_tf "
         "from_flax low_cpu_mem_usage _fast_init": READS_WEIGHTS,
@@ -68,7 +68,7 @@ TRANSFORMERS = Arguments(
         "trust_remote_code": "the Auto class has already chosen the model's code",
         "adapter_name": "it names an adapter in the model's folder, which is refused"},
     refused={
-        "load_in_4bit load_in_8bit": "pass load_in_4bit in a BitsAndBytesConfig, as quantization_config",
+        "_adapter_model_path": "load the base model, and then the adapter with PEFT",
         "gguf_file": "use a folder with the model's config.json",
         "use_kernels kernel_config": "the Hub's kernels cannot run on fake tensors, so turn them off"})
 DIFFUSERS = Arguments(

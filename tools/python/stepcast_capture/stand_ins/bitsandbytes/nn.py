@@ -1,13 +1,15 @@
-"""Stand-ins for bitsandbytes.nn: the 4-bit linear layer of QLoRA, which dequantizes its weights for each GEMM, and
-embedding layers whose optimizer state stays in fp32."""
+"""Stand-ins for bitsandbytes.nn: the 4-bit linear layer of QLoRA, which dequantizes its weights for each GEMM, the
+8-bit layer of LLM.int8(), and embedding layers whose optimizer state stays in fp32."""
 from __future__ import annotations
 
+import types
 from typing import Any
 
 import torch
 from bitsandbytes.functional import QuantState
 from bitsandbytes.optim import GlobalOptimManager
 
+from stepcast_capture import stand_in
 from stepcast_capture.stand_in import launch, unsupported
 
 SUBMODULES = "modules"
@@ -86,6 +88,64 @@ class LinearNF4(Linear4bit):
                  compress_statistics: bool = True, quant_storage: Any = torch.uint8, device: Any = None) -> None:
         super().__init__(input_features, output_features, bias, compute_dtype, compress_statistics, "nf4",
                          quant_storage, device)
+
+
+def _outlier_columns(x: Tensor, threshold: float) -> Tensor:
+    """Records the search for outliers, for which the CPU waits twice. One column is assumed to have them."""
+    is_outlier = x.abs() >= threshold
+    with stand_in.gpu.findings.without_guesses():
+        is_outlier.any().item()
+        return is_outlier.any(0)[:1].nonzero().flatten()
+
+
+class _Product8bit(torch.autograd.Function):
+    @staticmethod
+    def forward(context: Any, x: Tensor, bias: Tensor, layer: Linear8bitLt) -> Tensor:
+        rows = x.reshape(-1, layer.in_features)
+        # As in bitsandbytes, the input lives as long as the graph, although the backward pass does not read it.
+        context.layer, context.rows = layer, rows.detach() if context.needs_input_grad[0] else None
+        halves = rows.half()
+        codes, scales = torch.empty_like(rows, dtype=torch.int8), rows.new_empty(len(rows), dtype=torch.float32)
+        columns = _outlier_columns(halves, layer.state.threshold) if layer.state.threshold > 0 else None
+        launch("bitsandbytes.int8_vectorwise_quant", [halves], [codes, scales])
+        del halves
+        sums = torch._int_mm(codes, layer.weight.t())
+        y = torch.empty_like(sums, dtype=torch.float16)
+        launch("bitsandbytes.int8_mm_dequant", [sums, scales, layer.scales, bias], [y])
+        y = y.to(x.dtype)
+        del sums
+        if columns is not None:
+            codes[:, columns] = 0
+            y = y.addmm(rows[:, columns], layer.dequantized(layer.weight[:, columns], x.dtype).t())
+        return y.view(*x.shape[:-1], layer.out_features).detach()
+
+    @staticmethod
+    def backward(context: Any, gradient: Tensor) -> tuple[Tensor, Tensor, None]:
+        layer, rows = context.layer, context.rows
+        return (None if rows is None else gradient.to(rows.dtype) @ layer.dequantized(layer.weight, rows.dtype),
+                gradient.reshape(-1, layer.out_features).sum(0) if context.needs_input_grad[1] else None, None)
+
+
+class Linear8bitLt(torch.nn.Linear):
+    def __init__(self, input_features: int, output_features: int, bias: bool = True, has_fp16_weights: bool = True,
+                 threshold: float = 0.0, index: Any = None, device: Any = None) -> None:
+        if has_fp16_weights:
+            unsupported("bitsandbytes.nn.Linear8bitLt with has_fp16_weights=True")
+        super().__init__(input_features, output_features, bias, "meta")
+        self.index = index
+        self.state = types.SimpleNamespace(threshold=threshold, has_fp16_weights=False, memory_efficient_backward=False)
+        codes = torch.empty(output_features, input_features, dtype=torch.int8, device=device)
+        self.weight = torch.nn.Parameter(codes, False)
+        # Each row has a scale in fp32. It is stored as bytes, which Module.half() does not cast.
+        self.register_buffer("scales", codes.new_empty(output_features, 4), persistent=False)
+        if bias:
+            self.bias = torch.nn.Parameter(torch.empty(output_features, device=device), False)
+
+    def dequantized(self, codes: Tensor, dtype: Any) -> Tensor:
+        return codes.to(dtype).mul_(self.scales.view(torch.float32) / 127)
+
+    def forward(self, x: Tensor) -> Tensor:
+        return _Product8bit.apply(x, self.bias, self)
 
 
 class Embedding(torch.nn.Embedding):
