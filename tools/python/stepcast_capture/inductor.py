@@ -20,6 +20,15 @@ from stepcast_capture.recorder import Recorder
 from stepcast_capture.settings import SECONDS_BETWEEN_REPORTS, say
 
 BYTES_NOTE = "# stepcast bytes "
+# These settings disable the features that run or benchmark kernels during compilation. They also disable Inductor's
+# caches, so that fake kernels never enter the user's cache.
+FIXED_OPTIONS = {"force_disable_caches": True, "compile_threads": 1, **dict.fromkeys(
+    "shape_padding size_asserts alignment_asserts joint_graph_constant_folding use_static_cuda_launcher "
+    "cpp.vec_isa_ok".split(), False)}
+# These options are off by default, and need a GPU to time or load kernels.
+TUNING_OPTIONS = ("max_autotune max_autotune_gemm max_autotune_pointwise distributed_max_autotune_gemm "
+                  "benchmark_fusion benchmark_kernel benchmark_combo_kernel triton.multi_kernel "
+                  "triton.autotune_at_compile_time cpp_wrapper").split()
 
 
 class RecordedKernel:
@@ -50,7 +59,7 @@ def install(gpu: FakeGpu) -> None:
     a script that does not use them."""
     after_import("torch._dynamo.convert_frame", lambda module: _hide_compilation(module, _adapt_dynamo))
     after_import("torch._inductor.compile_fx", lambda module: _replace_kernels(gpu))
-    after_import("torch._inductor.config", _configure)
+    after_import("torch._inductor.config", lambda config: replace(config, **FIXED_OPTIONS))
 
 
 def install_on_cpus(recorder: Recorder) -> None:
@@ -152,16 +161,8 @@ def _adapt_dynamo() -> None:
         return [converted(value) if isinstance(value, torch.Tensor) else value for value in call()]
 
 
-def _configure(config: Any) -> None:
-    """Disables the Inductor features that run or benchmark kernels during compilation. Also disables Inductor's caches,
-    so that fake kernels never enter the user's cache."""
-    replace(config, force_disable_caches=True, compile_threads=1, shape_padding=False, size_asserts=False,
-            alignment_asserts=False, joint_graph_constant_folding=False, use_static_cuda_launcher=False)
-    replace(config, **{"cpp.vec_isa_ok": False})
-
-
 def _replace_kernels(gpu: FakeGpu) -> None:
-    from torch._inductor import async_compile, compile_fx, scheduler, select_algorithm, utils
+    from torch._inductor import async_compile, compile_fx, config, scheduler, select_algorithm, utils
     from torch._inductor.codegen.triton import TritonKernel
     from torch._inductor.codegen.wrapper import PythonWrapperCodegen
     from torch._inductor.runtime.coordinate_descent_tuner import CoordescTuner
@@ -170,6 +171,19 @@ def _replace_kernels(gpu: FakeGpu) -> None:
     @replaces(TritonKernel, "codegen_kernel")
     def with_bytes(call: Call, self: Any) -> str:
         return f"{call()}\n{BYTES_NOTE}{self.estimate_kernel_num_bytes()}\n"
+
+    @replaces(compile_fx, "compile_fx")
+    def without_tuning(call: Call, config_patches: dict[str, Any] | None) -> Any:
+        """Overrides the script's options, whether they come from torch.compile, the config module or a variable."""
+        given = config_patches or {}
+        tuning = [name for name in TUNING_OPTIONS if given.get(name, getattr(config, name, False))]
+        if tuning:
+            gpu.findings.warn("autotuning_ignored", f"Inductor needs a GPU for {', '.join(tuning)}, so its default "
+                              "kernels are predicted; a real step may be faster", "")
+        # Pass only the settings that differ, since compile_fx() calls itself for as long as it gets any.
+        fixed = {name: value for name, value in FIXED_OPTIONS.items()
+                 if given.get(name, getattr(config, name)) != value}
+        return call(config_patches={**given, **fixed, **dict.fromkeys(tuning, False)})
 
     def without_graph(model: Any, *args: Any, **kwargs: Any) -> Any:
         gpu.findings.warn("cuda_graphs_not_captured",
