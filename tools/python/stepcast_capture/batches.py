@@ -16,6 +16,7 @@ from stepcast_capture.models import Models, local_tensors
 from stepcast_capture.other_replica import FirstData, OtherReplica
 from stepcast_capture.recorder import Recorder
 from stepcast_capture.settings import printable
+from stepcast_capture.values import KnownValues
 
 Tensor = Any
 BATCH_NAMES = ("input_ids", "tokens", "idx", "pixel_values", "input_features", "input_values", "sample", "x")
@@ -84,7 +85,7 @@ class ModelCall:
     is_encoder_decoder: bool = False  # whether the configuration of a Transformers model says so
     gemm_rows: collections.Counter[int] = dataclasses.field(default_factory=collections.Counter)
 
-    def add_lookup(self, table: Tensor, ids: Tensor) -> None:
+    def add_lookup(self, table: Tensor, ids: Tensor, values: KnownValues) -> None:
         self.tables[_place(ids)] = _place(table)
         if self.is_integer and ids.numel() == self.shape[0] and _place(ids)[0] == next(iter(self.elements))[0]:
             self.column_tables.add(_place(table))
@@ -92,7 +93,10 @@ class ModelCall:
         if self.is_integer and len(self.shape) == ids.dim() == 2 and table.shape[0] >= LEAST_VOCABULARY and \
                 ids.shape[0] == self.shape[0] and 1 < ids.shape[1] != self.shape[1] and \
                 next(iter(self.elements)) in self.tables and _place(ids)[0] != next(iter(self.elements))[0]:
-            self.other_sequences.add(_place(ids))
+            with _disable_current_modes():
+                counts_up = values.knows([ids]) and row_contents.are_positions(values.get(ids))
+            if not counts_up or _place(table) == self.tables[next(iter(self.elements))]:
+                self.other_sequences.add(_place(ids))
 
     def _text_places(self) -> list[tuple[int, int]]:
         first = next(iter(self.elements))
@@ -213,23 +217,22 @@ class Batches:
             if self.first_data.draws and not self._has_first_data:
                 self.first_data.inputs, self._has_first_data = self._current.input_hash, True
                 self._other_replica.report(self.first_data, is_complete=True)
-            if name in ("aten.mm", "aten.addmm", "aten._scaled_mm"):
+            if name in ("aten.mm", "aten.addmm", "aten._scaled_mm", "aten._int_mm"):
                 self._current.gemm_rows[outputs[0].shape[0]] += 1
             self._current.has_features |= "embedding_bag" in name
             if name in LOOKUPS and len(inputs) == 2 and inputs[0].is_floating_point():
-                self._current.add_lookup(*inputs)
+                self._current.add_lookup(inputs[0], inputs[1], self._recorder.values)
             elif name.startswith("inductor.") and "embedding" in name:
                 self._add_compiled_lookup(self._current, inputs)
 
-    @staticmethod
-    def _add_compiled_lookup(call: ModelCall, inputs: list[Tensor]) -> None:
+    def _add_compiled_lookup(self, call: ModelCall, inputs: list[Tensor]) -> None:
         """Takes a fused kernel's largest matrix to be the table that it indexes, if it reads only one of the model's
         integer inputs."""
         ids = [tensor for tensor in inputs if tensor.dtype in (torch.int32, torch.int64) and
                _place(tensor) in call.elements]
         tables = [tensor for tensor in inputs if tensor.is_floating_point() and tensor.dim() == 2]
         if len(ids) == 1 and tables:
-            call.add_lookup(max(tables, key=torch.numel), ids[0])
+            call.add_lookup(max(tables, key=torch.numel), ids[0], self._recorder.values)
 
     def inference_lines(self) -> list[str]:
         """Returns the source line of each call in this step that ran a trainable model without gradients."""

@@ -24,6 +24,11 @@ def packed_sequences(tokens: Tensor, others: list[Tensor]) -> int:
     return 0
 
 
+def are_positions(ids: Tensor) -> bool:
+    """Returns whether the rows of `ids` count up in steps of 1, apart from padding and the starts of sequences."""
+    return bool(ids.long().diff().max() == 1)
+
+
 def _shared_tokens(rows: Tensor, others: Tensor) -> Tensor:
     return (rows == others).cumprod(-1).sum(-1)
 
