@@ -27,7 +27,8 @@ class Exactness(InAFolder):
         self.keep(capture, "ddp")
 
     def test_compilation_fuses_and_keeps_the_gemms(self) -> None:
-        capture = self.capture(GPT + " --compile", 1)
+        capture = self.capture(f"TORCHINDUCTOR_MAX_AUTOTUNE_GEMM=1 python {GPT} --compile", 1)
+        self.assertIn("autotuning_ignored", [note["code"] for note in capture.report["coded_notes"]])
         self.assertIn("compiled", [share["name"] for share in capture.report["compute"]])
         self.assertEqual(capture.gemm_flops(), 6 * (LAYER_WEIGHTS + HEAD_WEIGHTS) * 4 * 512)
         self.assertNotIn("aten.gelu", dict(capture.operators()))
@@ -123,6 +124,12 @@ class Pitfalls(InAFolder):
         branching = self.capture("pitfalls.py branch", 1)
         self.assertRegex(branching.warnings[0], f"{self.line_of('branch')}: .* chose a branch")
         self.assertIn("guessed_value", [note["code"] for note in branching.report["coded_notes"]])
+
+    def test_masks_without_weights_are_known_and_positions_are_no_tokens(self) -> None:
+        capture = self.capture("masks.py", 1)
+        [warning] = capture.warnings
+        self.assertRegex(warning, r"^masks.py:\d+: .* a mask selects all")
+        self.assertEqual(capture.gemm_flops(), 6 * 32 * 20 * 64 * 4096)  # The head gets 20 tokens of each row.
 
     def test_the_mask_of_a_router_is_even(self) -> None:
         self.assertIn("equally many", self.capture("pitfalls.py mask", 1).warnings[0])

@@ -42,6 +42,10 @@ def _blocks(args: Arguments, kwargs: Keywords) -> bool:
     return not (kwargs.get("non_blocking") or args[2:] == (True,))
 
 
+def _is_mask(index: Tensor) -> bool:
+    return index.dtype in (torch.bool, torch.uint8)
+
+
 class FakeGpu(Recorder):
     def __init__(self, log: Log, sites: CallSites, findings: Findings) -> None:
         super().__init__(log, sites, findings)
@@ -186,13 +190,41 @@ class FakeGpu(Recorder):
              "operator there", UNSUPPORTED)
 
     def _with_shapes_from_values(self, func: Any, args: Arguments, kwargs: Keywords, inputs: list[Tensor]) -> Any:
-        """Runs an operator whose output shape depends on its input values (nonzero, unique, indexing by a mask) on the
-        CPU to find that shape. Records a stream sync, since a real run would wait for the GPU to report the size."""
+        """Returns the result of an operator whose output shape depends on its input values. A selection needs only its
+        masks, and other operators, such as unique, run on the CPU. Records a stream sync, since a real run would wait
+        for the GPU to report the size."""
         self.log.add("sync", self.log.stream)
-        if not self.values.knows(inputs[1:] or inputs):
+        deciding = list(filter(_is_mask, inputs[1:])) if func is aten.index.Tensor else inputs[1:] or inputs
+        self.values.resolve(deciding)
+        if not self.values.knows(deciding):
             self.findings.guessed("set the size of a tensor", "1 in every element, so that a mask selects all")
-        real_args, real_kwargs = tree_map_only(FakeTensor, self.values.read, (args, kwargs))
-        return tree_map_only(torch.Tensor, self.empty, func(*real_args, **real_kwargs))
+        if func is aten.index.Tensor:
+            result = self._indexed(*args)
+        elif func is aten.masked_select.default:
+            repeats = torch.broadcast_shapes(args[0].shape, args[1].shape).numel() // max(args[1].numel(), 1)
+            result = torch.empty(self._selected(args[1]) * repeats, dtype=args[0].dtype, device="meta")
+        elif func is aten.nonzero.default:
+            result = torch.empty(args[0].dim(), self._selected(args[0]), dtype=torch.int64, device="meta").t()
+        else:
+            real_args, real_kwargs = tree_map_only(FakeTensor, self.values.read, (args, kwargs))
+            result = func(*real_args, **real_kwargs)
+        return tree_map_only(torch.Tensor, self.empty, result)
+
+    def _selected(self, mask: Tensor) -> int:
+        return int(self.values.read(mask).count_nonzero() if self.values.knows([mask]) else mask.numel())
+
+    def _indexed(self, source: Tensor, indices: list[Tensor]) -> Tensor:
+        """Returns source[indices] as a meta tensor. A mask is equivalent to one list of indices for each dimension."""
+        lists: list[Tensor] = []
+        for index in indices:
+            if index is None or not _is_mask(index):
+                lists.append(index if index is None else torch.empty(index.shape, dtype=index.dtype, device="meta"))
+            elif index.shape == source.shape[len(lists):len(lists) + index.dim()]:
+                lists += [torch.empty(self._selected(index), dtype=torch.int64, device="meta")] * index.dim()
+            else:
+                raise IndexError(f"a mask of shape {list(index.shape)} cannot index dimension {len(lists)} of a tensor "
+                                 f"of shape {list(source.shape)}")
+        return aten.index.Tensor(torch.empty(source.shape, dtype=source.dtype, device="meta"), lists)
 
     def _download(self, func: Any, args: Arguments, kwargs: Keywords, inputs: list[Tensor]) -> Any:
         name, sources = func._opname, [tensor for tensor in inputs if is_fake(tensor)]
@@ -206,6 +238,7 @@ class FakeGpu(Recorder):
                         pinned.copy_arguments(args[0], blocks) if name == "copy_" else {})
         if blocks:
             self.log.add("sync", self.log.stream)
+        self.values.resolve(source for source in sources if not self.host.is_large(source))
         is_known = self.values.knows(sources)
         if not is_known and name == "equal" and sources[0].dtype == torch.bool and sources[0].dim() == 0:
             return False  # Operators such as istft check an error flag with equal(); assume no error.

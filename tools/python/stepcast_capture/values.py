@@ -1,21 +1,28 @@
 """The real values of small fake tensors, so that code which depends on token IDs, masks or counts runs as on a GPU.
 
 A value is known if it came from the CPU, or was computed from known values. Weights and activations are not known.
+Few of the larger floating-point tensors ever decide a mask or a count, so their values are deferred: they are computed
+only when a small tensor or a shape depends on them.
 """
 from __future__ import annotations
 
+import functools
 import math
+import operator
 import re
 from collections.abc import Callable, Iterable
 from typing import Any
 
 import torch
 from torch._subclasses.fake_tensor import FakeTensor
-from torch.utils._pytree import tree_map_only
+from torch.utils._pytree import tree_leaves, tree_map_only
 
 Tensor = Any
 MAX_INTEGERS, MAX_FLOATS = 1 << 21, 1 << 10
 OVERWRITES = ("copy_", "fill_", "zero_")
+RANDOM_FILLS = ("uniform_", "normal_", "bernoulli_", "exponential_", "random_")
+NEVER_DEFERRED = re.compile(r"mm$|convolution|attention|dist|backward")  # These operators are slow on a CPU.
+MAX_DEFERRED_DEPTH = 100  # A longer chain of deferred values is computed, which frees their operands.
 # GradScaler operators that are treated as leaving all known values unchanged, since all gradients are assumed finite.
 KEEPS_VALUES = ("_amp_foreach_non_finite_check_and_unscale_", "_amp_update_scale_")
 # The operators with which an MoE router chooses experts, and the position of their argument `dim`.
@@ -49,6 +56,42 @@ def _is_small(tensor: Tensor) -> bool:
     return bool(tensor.untyped_storage().nbytes() <= tensor.element_size() * most)
 
 
+def _can_defer(tensor: Tensor) -> bool:
+    return is_fake(tensor) and tensor.untyped_storage().nbytes() <= tensor.element_size() * MAX_INTEGERS
+
+
+def _is_learned(tensor: Tensor) -> bool:
+    return tensor.requires_grad or isinstance(tensor, torch.nn.Parameter)
+
+
+def _viewer(tensor: Tensor) -> Callable[[Any], Tensor]:
+    """Returns a function that views a CPU storage as `tensor` views its own. It does not keep `tensor` alive."""
+    dtype, layout = tensor.dtype, (tensor.storage_offset(), tensor.shape, tensor.stride())
+    return lambda storage: torch.empty(0, dtype=dtype, device="cpu").set_(storage, *layout)
+
+
+def _zeros(size: int) -> Any:
+    return torch.zeros(size, dtype=torch.uint8, device="cpu").untyped_storage()
+
+
+class _Deferred:
+    """A value that is computed once, when it is first needed. It is None if it or one of `needs` cannot be computed."""
+
+    def __init__(self, compute: Callable[..., Any], *needs: _Deferred) -> None:
+        self._pending: tuple[Callable[..., Any], tuple[_Deferred, ...]] | None = compute, needs
+        self._value: Any = None
+        self._depth: int = 1 + max((each._depth for each in needs), default=0)
+        if self._depth > MAX_DEFERRED_DEPTH:
+            self.get()
+
+    def get(self) -> Any:
+        if self._pending:
+            (compute, needs), self._pending, self._depth = self._pending, None, 0
+            operands = list(map(_Deferred.get, needs))
+            self._value = None if any(each is None for each in operands) else compute(*operands)
+        return self._value
+
+
 def _tests_finiteness(name: str, args: tuple[Any, ...]) -> bool:
     """Returns whether an operator tests for infinity or NaN. This includes comparisons of a tensor with itself or with
     infinity, which is how isfinite() and isinf() reach the dispatcher."""
@@ -60,6 +103,7 @@ def _tests_finiteness(name: str, args: tuple[Any, ...]) -> bool:
 class KnownValues:
     def __init__(self, on_even_routing: Callable[[], None], is_in_model: Callable[[], bool]) -> None:
         self._storages: dict[int, Any] = {}  # maps the address of a fake storage to a real CPU storage with its values
+        self._deferred: dict[int, _Deferred] = {}  # the same mapping for CPU storages that are not yet computed
         self._on_even_routing, self._is_in_model = on_even_routing, is_in_model
         self._routed: set[int] = set()  # the storages whose values depend on the assumed, evenly balanced MoE routing
         # For tensors whose elements all have the same value: maps the storage address to that value (_follow_flags()).
@@ -67,11 +111,18 @@ class KnownValues:
 
     def forget(self, key: int) -> None:
         self._storages.pop(key, None)
+        self._deferred.pop(key, None)
         self._routed.discard(key)
         self._flags.pop(key, None)
 
     def knows(self, tensors: Iterable[Tensor]) -> bool:
         return all(not is_fake(tensor) or _key(tensor) in self._storages or not tensor.numel() for tensor in tensors)
+
+    def resolve(self, tensors: Iterable[Tensor]) -> None:
+        """Computes the deferred values among `tensors`, which are then known."""
+        for key in map(_key, filter(is_fake, tensors)):
+            if key in self._deferred and (storage := self._deferred.pop(key).get()) is not None:
+                self._storages[key] = storage.clone()  # Deferred operators may still read the original.
 
     def get(self, tensor: Tensor) -> Tensor:
         """Returns the value of `tensor` on the CPU, or ones if it is not known."""
@@ -80,8 +131,7 @@ class KnownValues:
         storage = self._storages.get(_key(tensor))
         if storage is None:
             return torch.ones((), dtype=tensor.dtype, device="cpu").expand(tensor.shape)
-        value = torch.empty(0, dtype=tensor.dtype, device="cpu")
-        return value.set_(storage, tensor.storage_offset(), tensor.shape, tensor.stride())
+        return _viewer(tensor)(storage)
 
     def read(self, tensor: Tensor) -> Tensor:
         """Returns the tensor's value on the CPU when the script itself reads it, as in float(tensor). Unlike get(), it
@@ -93,12 +143,15 @@ class KnownValues:
 
     def put(self, tensor: Tensor, value: Tensor, of_any_size: bool = False) -> None:
         if is_fake(tensor) and not self.knows([tensor]) and (of_any_size or _is_small(tensor)):
-            size = tensor.untyped_storage().nbytes()
-            self._storages[_key(tensor)] = torch.zeros(size, dtype=torch.uint8, device="cpu").untyped_storage()
+            self._storages[_key(tensor)] = _zeros(tensor.untyped_storage().nbytes())
         if self._flags and is_fake(tensor):
             self._flags.pop(_key(tensor), None)
         if self.knows([tensor]):
             self.get(tensor).copy_(value)
+        elif _can_defer(tensor) and not _is_learned(tensor) and not _is_learned(value):
+            self._put_deferred(tensor, self._snapshot(value))
+        else:
+            self.drop([tensor])
 
     def drop(self, tensors: Iterable[Tensor]) -> None:
         for tensor in filter(is_fake, tensors):
@@ -107,13 +160,14 @@ class KnownValues:
     def follow(self, func: Any, args: tuple[Any, ...], kwargs: dict[str, Any], inputs: list[Tensor],
                outputs: list[Tensor]) -> None:
         """Updates the known values after an operator. If its inputs are known and its outputs are small, computes the
-        outputs on the CPU. Otherwise marks them as unknown."""
+        outputs on the CPU. Otherwise defers them, or marks them as unknown."""
         name = func._opname
         if name in KEEPS_VALUES:
             return
         # Inside a model, treat topk or argmax of unknown scores as MoE routing, and spread the tokens evenly over the
         # experts. Outside a model, such operators are assumed only to compute an accuracy.
-        if name in CHOOSES and outputs[-1].dtype == torch.int64 and not self.knows(inputs) and self._is_in_model():
+        if name in CHOOSES and outputs[-1].dtype == torch.int64 and not self.knows(inputs) and \
+                not self._can_compute(inputs) and self._is_in_model():
             self._route_evenly(name, args, kwargs, outputs)
             return
         if self._follow_flags(func, args, kwargs, inputs, outputs[0]):
@@ -122,19 +176,63 @@ class KnownValues:
         # since counts are often cast to float before they are summed.
         is_cast = name == "_to_copy" and not args[0].is_floating_point() and _is_small(args[0])
         needed = inputs[1:] if name in OVERWRITES else [] if name.startswith("new_") or "_like" in name else inputs
-        if "empty" in name or name.startswith(("_foreach", "_fused")) or not self.knows(needed) or not (
-                is_cast or all(map(_is_small, outputs))):
-            self.drop(outputs)
-            return
-        values = self._computed(func, args, kwargs)
-        if values is None:
-            self.drop(outputs)
-            return
         is_routed = any(is_fake(tensor) and _key(tensor) in self._routed for tensor in needed)
-        for tensor, value in zip(outputs, values):
-            self.put(tensor, value, is_cast)
-            if is_routed and is_fake(tensor):
-                self._routed.add(_key(tensor))
+        if "empty" in name or name.startswith(("_foreach", "_fused")):
+            self.drop(outputs)
+        elif not self.knows(needed) or not (is_cast or all(map(_is_small, outputs))):
+            self._defer(func, args, kwargs, inputs[1:] if name in RANDOM_FILLS else needed, outputs)
+        elif values := _computed(func, *tree_map_only(FakeTensor, self.get, (args, kwargs))):
+            for tensor, value in zip(outputs, values):
+                self.put(tensor, value, is_cast)
+        else:
+            self.drop(outputs)
+        if is_routed:
+            self._routed.update(key for key in map(_key, outputs) if key in self._storages or key in self._deferred)
+
+    def _can_compute(self, tensors: list[Tensor]) -> bool:
+        return all((self.knows([each]) or _key(each) in self._deferred) and not _is_learned(each) for each in tensors)
+
+    def _snapshot(self, tensor: Tensor) -> _Deferred:
+        """Returns the present value of `tensor`, which later writes do not change, or ones if it has none."""
+        if is_fake(tensor) and _key(tensor) in self._deferred:
+            return _Deferred(_viewer(tensor), self._deferred[_key(tensor)])
+        value = self.get(tensor).detach().clone() if self.knows([tensor]) else self.get(tensor)
+        return _Deferred(lambda: value)
+
+    def _put_deferred(self, tensor: Tensor, value: _Deferred) -> None:
+        key, size, view = _key(tensor), tensor.untyped_storage().nbytes(), _viewer(tensor)
+        known = self._storages.get(key)
+        # Writing a slice keeps the rest of the storage, so the rest must have values too.
+        before = _Deferred(functools.partial(_zeros, size)) if tensor.nbytes == size else \
+            self._deferred.get(key) if known is None else _Deferred(lambda: known)
+        self.forget(key)
+        if before:
+            self._deferred[key] = _Deferred(lambda old, new: view(old.clone()).copy_(new).untyped_storage(),
+                                            before, value)
+
+    def _defer(self, func: Any, args: tuple[Any, ...], kwargs: dict[str, Any], needed: list[Tensor],
+               outputs: list[Tensor]) -> None:
+        """Defers an operator that depends on no weight, and computes it at once if one of its outputs is small."""
+        if not self._can_compute(needed) or not all(map(_can_defer, outputs)) or any(map(_is_learned, outputs)) or \
+                func.namespace != "aten" or NEVER_DEFERRED.search(func._opname):
+            self.drop(outputs)
+            return
+        operands = tree_map_only(torch.Tensor, self._snapshot, (args, kwargs))
+        # Draw the seed now, so that activation checkpointing gets the same numbers when it repeats the operator.
+        seed = int(torch.randint(1 << 31, (), device="cpu")) if torch.Tag.nondeterministic_seeded in func.tags else 0
+
+        def compute(*_: Tensor) -> list[Tensor] | None:
+            state = torch.get_rng_state()
+            torch.default_generator.manual_seed(seed)
+            values = _computed(func, *tree_map_only(_Deferred, _Deferred.get, operands))
+            torch.set_rng_state(state)
+            return values if values and [value.shape for value in values] == shapes else None
+
+        shapes = [tensor.shape for tensor in outputs]
+        results = _Deferred(compute, *(each for each in tree_leaves(operands) if isinstance(each, _Deferred)))
+        for index, tensor in enumerate(outputs):
+            self._put_deferred(tensor, _Deferred(operator.itemgetter(index), results))
+        self.resolve(filter(_is_small, outputs))
 
     def _route_evenly(self, name: str, args: tuple[Any, ...], kwargs: dict[str, Any], outputs: list[Tensor]) -> None:
         self.drop(outputs)
@@ -167,17 +265,17 @@ class KnownValues:
         self._flags[_key(output)] = value
         return True
 
-    def _computed(self, func: Any, args: tuple[Any, ...], kwargs: dict[str, Any]) -> list[Tensor] | None:
-        def copy_of(tensor: Tensor) -> Tensor:
-            return self.get(tensor).clone() if func._schema.is_mutable else self.get(tensor)
 
-        args, kwargs = tree_map_only(FakeTensor, copy_of, (args, kwargs))
-        kwargs.pop("generator", None)
-        if "device" in kwargs:
-            kwargs["device"] = torch.device("cpu")
-        if func._opname == "histc":  # Convert to double, since the CPU kernel of histc takes only floats.
-            args = (args[0].double(), *args[1:])
-        try:
-            return tensors_in([func(*args, **kwargs)]) or None
-        except (RuntimeError, IndexError):  # The operator cannot run on the CPU, so its outputs stay unknown.
-            return None
+def _computed(func: Any, args: tuple[Any, ...], kwargs: dict[str, Any]) -> list[Tensor] | None:
+    """Runs an operator on CPU tensors, which it leaves unchanged. Returns None if it cannot run there."""
+    if func._schema.is_mutable:
+        args, kwargs = tree_map_only(torch.Tensor, torch.clone, (args, kwargs))
+    kwargs.pop("generator", None)
+    if "device" in kwargs:
+        kwargs["device"] = torch.device("cpu")
+    if func._opname == "histc":  # Convert to double, since the CPU kernel of histc takes only floats.
+        args = (args[0].double(), *args[1:])
+    try:
+        return tensors_in([func(*args, **kwargs)]) or None
+    except (RuntimeError, IndexError):
+        return None
