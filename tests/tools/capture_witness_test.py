@@ -4,6 +4,16 @@ import re
 from captures import Capture, InAFolder, main, release_of, stepcast
 from sweeps import SampledTests
 
+FRAMEWORK = """def run(main):
+    try:
+        try:
+            main()
+        except Exception as error:
+            raise RuntimeError("wrapped") from error
+    except Exception:
+        raise SystemExit(1)
+"""
+
 
 class Witnesses(InAFolder):
     def line_of(self, script: str, comment: str) -> str:
@@ -128,6 +138,17 @@ class Errors(Witnesses):
             "    raise OSError('the cause')\nchild = multiprocessing.Process(target=train)\n"
             "child.start()\nchild.join()\n")
         self.assert_refused(self.capture("ignoring.py", 1), 3, "ignoring.py:4: rank 0 failed", "OSError: the cause")
+
+    def test_a_fault_of_the_recorder_is_named_although_a_framework_catches_it(self) -> None:
+        (self.folder / "site-packages").mkdir()
+        (self.folder / "site-packages/framework.py").write_text(FRAMEWORK)
+        for line, text in {"stand_in.gpu.host = None; torch.ones(2)": r"AttributeError: .*dispatch.py:\d+.* at fault",
+                           "torch.ones(2).cuda()[5]": "IndexError: (?!.*at fault)"}.items():
+            (self.folder / "caught.py").write_text(
+                f"import framework, torch\nfrom stepcast_capture import stand_in\n@framework.run\ndef main(): {line}\n")
+            capture = self.capture("PYTHONPATH=site-packages python caught.py", 1)
+            self.assert_refused(capture, 3)
+            self.assertRegex(capture.done.stderr, f"rank 0 failed .* RuntimeError: wrapped: {text}")
 
     def test_triton_is_to_be_installed_and_not_replaced(self) -> None:
         (self.folder / "kernels.py").write_text("raise ModuleNotFoundError(name='triton')")

@@ -54,6 +54,13 @@ class Rank:
         fail(errors.message_of(error, f"rank {self._settings.rank} failed{progress}",
                                "" if is_real else stand_in.advice_for(error) or errors.advice_for(error)))
 
+    def _report_cause(self, error: BaseException | None) -> None:
+        """Reports an error whose handler has exited, as Hydra's does. Before training, a program's own handler may only
+        be testing for a package, so its shell script continues. Click exits by exceptions with an `exit_code`."""
+        if isinstance(error, Exception) and not hasattr(error, "exit_code") and self._session and (
+                self._session.has_begun or errors.is_caught_by_library(error) or errors.fault_of_recorder(error)):
+            self._on_error(error)
+
     def _report_errors_of_children(self) -> None:
         """Reports the error of a process that the script has started in order to train. Its parent may ignore it."""
         @replaces(multiprocessing.process.BaseProcess, "run")
@@ -96,6 +103,7 @@ class Rank:
             program.run()
         except SystemExit as ended:
             if ended.code:
+                self._report_cause(ended.__context__)
                 raise
         except Exception as error:
             # Let an error in inline code propagate normally if no training has begun. A shell script may be testing for
