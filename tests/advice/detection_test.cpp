@@ -96,6 +96,27 @@ TEST(Detection, CompilationIsPricedOnlyForTheCodeThatItNames) {
                   .has("gelu"));
 }
 
+TEST(Detection, AModelThatReadsValuesIsPromisedNoGainFromCompilation) {
+  const Finding finding =
+      found("compile", "decoder-none", [](RankRecord& rank) {
+        const auto first = std::ranges::find_if(rank.step, [](const StepEntry& entry) {
+          const auto* const op = std::get_if<RecordedOperator>(&entry);
+          return op && op->phase == Phase::kForward && op->module != 0;
+        });
+        rank.step.insert(first + 1,
+                         StreamCall{.kind = StreamCall::Kind::kSyncStream,
+                                    .source = std::get<RecordedOperator>(*first).source});
+      }).value();
+  EXPECT_FALSE(finding.rewrite);
+  EXPECT_TRUE(finding.edit.changes.empty());
+}
+
+TEST(Detection, BlocksWithBatchNormGetNoPatchThatRecomputesThem) {
+  const Edit edit = found("checkpointing", "images-none", [](RankRecord&) {}).value().edit;
+  EXPECT_TRUE(edit.changes.empty());
+  EXPECT_EQ(edit.numerics, Numerics::kModel);
+}
+
 TEST(Detection, CompilationStatesWhatItNeeds) {
   const auto with_model = [](bool ModelSite::*flag) {
     return found("compile", "ddp-none",

@@ -177,7 +177,10 @@ int capture_command(CaptureArguments arguments) {
   Document document = report_document(scenario, prediction.report, arguments.detail());
   const std::optional<Advice> advice = incidental_advice(scenario, prediction.report);
   add_next_command(
-      document, advice && advice->has_findings() ? advice_headline(*advice) : "Find the bottleneck",
+      document,
+      advice && advice->has_findings()
+          ? advice_headline(*advice) + (advice->edits.empty() ? "" : " (unchecked)")
+          : "Find the bottleneck",
       {"stepcast explain", pasteable(arguments.output)},
       "--verbose. For other GPUs: stepcast search with --tokens or --samples, and --deadline");
   constexpr std::size_t kLinesOfProgress = 3;

@@ -47,4 +47,21 @@ FrequentWaits frequent_waits(const EditableStep& step, WaitCause cause) {
   return waits.positions.size() < kFewestWaits ? FrequentWaits{} : waits;
 }
 
+Position last_read_in_model(const EditableStep& step) {
+  const auto is_in_model = [&](Position at) {
+    return step.op(at).phase == Phase::kForward && step.op(at).module != 0;
+  };
+  const std::vector<Position>& operators = step.operators();
+  Position last = kNone;
+  for (std::size_t i = 1; i < operators.size(); ++i) {
+    if (!is_in_model(operators[i - 1]) || !is_in_model(operators[i])) continue;
+    for (Position at = operators[i - 1]; at < operators[i]; ++at)
+      if (const auto* call = std::get_if<StreamCall>(&step.entries()[at]);
+          call && call->kind == StreamCall::Kind::kSyncStream && call->source != 0 &&
+          !is_in_library(step, call->source) && cause_of_wait(step, at) == WaitCause::kRead)
+        last = at;
+  }
+  return last;
+}
+
 }  // namespace stepcast::advice

@@ -115,6 +115,11 @@ Edit checkpointing_edit(const EditableStep& step, const std::vector<BlockCall>& 
   Edit edit{.sources = step.rank().sites.model_calls,
             .change = worded_for(step, {plain, "gradient_checkpointing=True for the Trainer"}),
             .changes_collectives = true};
+  if (step.has("*_batch_norm batch_norm_stats")) {
+    edit.caveat = "A recomputed BatchNorm updates its running statistics twice.";
+    edit.numerics = Numerics::kModel;
+    return edit;
+  }
   if (edit.change != plain) {
     set_keyword(edit, step, "TrainingArguments", "gradient_checkpointing", "True");
     return edit;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <set>
 
+#include "sim/apps/choose/advice/cpu_waits.h"
 #include "sim/apps/choose/advice/fusion.h"
 #include "sim/apps/choose/advice/image_layout.h"
 #include "sim/apps/choose/advice/rule.h"
@@ -171,6 +172,12 @@ std::optional<Finding> find_compile(const EditableStep& step, const Report&) {
   if (breaks_checkpoint) {
     edit.caveat =
         "The blocks read values from the GPU, which breaks their graphs, so time it first.";
+    return Finding{edit};
+  }
+  // A capture of the compiled model would not show the recompilations that real values cause.
+  if (last_read_in_model(step) != kNone) {
+    edit.caveat = "The model reads values from the GPU, which breaks its graph, so time it first.";
+    edit.changes.clear();
     return Finding{edit};
   }
   return Finding{edit,

@@ -14,9 +14,10 @@ std::optional<Finding> find_host_reads(const EditableStep& step, const Report&) 
        .change = "one .item() or .tolist() instead of " + std::to_string(waits.positions.size()),
        .how = "Each read waits for the GPU. Combine the values there, as with torch.stack(), or "
               "get_total_norm() for gradients."},
-      [waits](EditableStep& edited) {
+      // The model needs its values before it goes on, so one read stays there.
+      [waits, in_model = last_read_in_model(step)](EditableStep& edited) {
         for (const Position at : waits.positions)
-          if (at != waits.positions.back()) edited.remove(at);
+          if (at != waits.positions.back() && at != in_model) edited.remove(at);
       }};
 }
 

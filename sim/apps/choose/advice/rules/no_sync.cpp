@@ -61,16 +61,19 @@ std::optional<Finding> find_no_sync(const EditableStep& step, const Report&) {
     if (passes[i].update == passes[i + 1].update && passes[i].buckets == passes[i + 1].buckets)
       needless.push_back(passes[i]);
   if (needless.empty() || runs_code_in(step, "deepspeed/")) return {};
-  Edit edit{
-      .sources = step.rank().sites.model_calls,
-      .change = worded_for(
-          step, {.plain = "with model.no_sync()", .accelerate = "with accelerator.no_sync(model)"}),
-      .how = "Enclose both the forward and the backward pass of every microbatch but the last.",
-      .numerics = Numerics::kRounding,
-      .changes_collectives = true};
-  if (const std::vector<PassSite>& sites = step.rank().sites.passes;
-      needless.size() + 1 == passes.size() && sites.size() == 1 && !sites[0].ddp.empty() &&
-      !sites[0].update.text.empty()) {
+  Edit edit{.sources = step.rank().sites.model_calls,
+            .change = worded_for(step, {.plain = "with model.no_sync()",
+                                        .accelerate = "with accelerator.no_sync(model)"}),
+            .how =
+                "Enclose both the forward and the backward pass of every microbatch but the last "
+                "before each update, also that of an epoch's remainder.",
+            .numerics = Numerics::kRounding,
+            .changes_collectives = true};
+  if (step.has("*_batch_norm batch_norm_stats"))
+    edit.caveat = "DDP then broadcasts BatchNorm's running statistics less often.";
+  else if (const std::vector<PassSite>& sites = step.rank().sites.passes;
+           needless.size() + 1 == passes.size() && sites.size() == 1 && !sites[0].ddp.empty() &&
+           !sites[0].update.text.empty()) {
     edit.sources = {sites[0].forward};
     edit.changes = {{"no_sync", {sites[0].forward, sites[0].update}, {sites[0].ddp}}};
   }

@@ -386,7 +386,7 @@ Edit attention_edit(const EditableStep& step, const std::vector<Attention>& foun
     edit.how = in_library + sdpa_arguments(found);
     if (!is_model_compiled(step)) edit.changes = rewriting_changes(step, found);
     if (std::ranges::any_of(found, [](const Attention& each) { return each.mask.has_value(); }))
-      edit.caveat = "A query whose keys are all masked gets zeros.";
+      edit.caveat = "A query whose keys are all masked can get other results.";
   }
   return edit;
 }
