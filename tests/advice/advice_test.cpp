@@ -107,6 +107,16 @@ TEST(Advice, AnEditThatFailsItsCheckIsWithdrawnWithTheReason) {
   }
 }
 
+TEST(Advice, AnEditThatComputesOtherNumbersIsWithdrawn) {
+  ScriptPatcher patcher = patcher_giving("");
+  patcher.capture = [](const ScriptPatch&) -> std::string {
+    throw Error(ErrorKind::kUnsupported,
+                {Problem{.message = "2 is not 1", .code = kPatchDiffersCode}});
+  };
+  EXPECT_EQ(checked_with(patcher).withdrawn.at(0).reason,
+            "it would change the training: 2 is not 1");
+}
+
 TEST(Advice, AnEditThatCannotBeCheckedKeepsItsEstimateAndSaysWhy) {
   const Advice advice = checked_with(patcher_giving("", ErrorKind::kUnsupported));
   EXPECT_FALSE(advice.edits.at(0).patch);

@@ -51,6 +51,7 @@ class Patches(InAFolder):
         self.assertEqual({row["rule"]: row["is_checked"] for row in rows},
                          dict.fromkeys(["autocast", "sdpa", "no_sync", "fused_optimizer", "compile_loss"], True),
                          advice["warnings"])
+        self.assertEqual([row["rule"] for row in rows if row["is_computed"]], ["sdpa"])
         # The lines are those of the user's file, although each edit was found in the patched one.
         self.assertEqual({row["rule"]: row["line"] for row in rows}, {row["rule"]: row["line"] for row in estimated})
 

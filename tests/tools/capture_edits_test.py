@@ -101,12 +101,12 @@ class Edits(unittest.TestCase):
         self.addCleanup(folder.cleanup)
         self.folder = pathlib.Path(folder.name).resolve()
 
-    def answer(self, text: str, *changes: tuple[str, ...], name: str = "train.py") -> Any:
+    def answer(self, text: str, *changes: tuple[str, ...], name: str = "train.py", rule: str = "") -> Any:
         """A change is an action, its lines as letters that the lines' comments have, and its arguments."""
         file = self.folder / name
         file.write_bytes(text.encode())
         comments = [line.partition("  # ")[2].split() for line in text.splitlines()]
-        request = {"folder": str(self.folder), "hunks": [], "changes": [
+        request = {"folder": str(self.folder), "hunks": [], "rule": rule, "files": [], "changes": [
             {"action": action, "file": str(file), "arguments": arguments,
              "lines": [next(n for n, words in enumerate(comments, 1) if mark in words) for mark in marks]}
             for action, marks, *arguments in changes]}
@@ -157,6 +157,7 @@ class Edits(unittest.TestCase):
         for text, expected in (
                 ("y = net(x)  # a\nloss = f(y)\nlog(y)\nloss.backward()  # b\n",
                  context + "    y = net(x)  # a\n    loss = f(y)\nlog(y)\nloss.backward()  # b\n"),
+                ("loss = net(x)  # a\nn += 1\nupdate(loss, n)  # b\n", "    loss = net(x)  # a\nn += 1\n"),
                 ("loss = 0\nnet(x).mean().backward()  # a b\n", "    loss_2 = net(x).mean()\nloss_2.backward()\n"),
                 ("with autocast(enabled=False):\n    loss = net(x)  # a\nloss.backward()  # b\n",
                  "False):\n    with torch.autocast():\n        loss = net(x)"),
@@ -172,17 +173,22 @@ class Edits(unittest.TestCase):
             self.assertEqual(self.edited(f"o = {call}  # a\n", ("keyword", "a", "Adam *", "fused", "True")),
                              f"o = {expected}  # a\n")
 
-    def test_gradients_are_reduced_in_the_microbatch_that_precedes_the_update(self) -> None:
-        start = "for i in range(8):\n    net(i)  # a\n"
-        for loop in (start + "    if (i + 1) % 4 == 0:\n        step()  # b\n",
-                     start + "    count += 1\n    is_last = count % 4 == 0\n    if is_last:\n        step()  # b\n",
-                     start + "    if i % 4 != 3:\n        continue\n    step()  # b\n",
-                     "for _ in range(2):\n    for i in range(2 + 2):\n        net(i)  # a\n    step()  # b\n"):
-            events: list[Any] = []
-            net = type("Net", (), {"__call__": lambda self, i: events.append(self.require_backward_grad_sync)})()
-            edited = self.edited(loop, ("no_sync", "ab", "net"))
-            exec(edited, {"net": net, "count": 0, "step": lambda: events.append("step")})
-            self.assertEqual(events, [False, False, False, True, "step"] * 2, loop)
+    def test_the_scripts_own_flag_replaces_the_patch_only_if_it_does_nothing_else(self) -> None:
+        text = ("parser.add_argument('--compile', action='store_true')\n"
+                "if args.compile:\n    net = torch.compile(net)\n{}train(net)  # a\n")
+        for more, expected in (("", ("compile", "", False)),
+                               ("    lr = 1\n", ("", "`args.compile` in train.py", True))):
+            answer = self.answer(text.format(more), ("insert", "a", "net.compile()"), rule="compile")
+            self.assertEqual((answer["flag"], answer["switch"], bool(answer["diff"])), expected)
+
+    def test_a_compilers_failure_is_summarized_by_its_cause(self) -> None:
+        code = ("from stepcast_capture.errors import message_of\nerror = RuntimeError('the backend raised:')\n"
+                "error.inner_exception = KeyError(7)\nprint(message_of(error, 'failed', ''))")
+        text = subprocess.check_output([PYTHON, "-B", "-c", code], cwd=EDITOR.parents[2], text=True)
+        self.assertEqual(text.splitlines()[0], "failed: KeyError: 7.")
+
+    def test_a_crash_of_the_patcher_is_not_blamed_on_the_script(self) -> None:
+        self.assertIn("stepcast's patcher has a bug", self.edited("a()  # a\n", ("unknown", "a")))
 
     def test_a_loop_over_weights_becomes_foreach_calls_with_the_same_results(self) -> None:
         start = ("import torch\ntorch.manual_seed(0)\ndecay = 0.9\n"
@@ -194,6 +200,7 @@ class Edits(unittest.TestCase):
                  "        means[name].sub_((1 - decay) * (means[name] - weights[name].data))  # b\n")
         edited = self.edited(start + loops + end, ("foreach", "ab"))
         self.assertEqual(edited.count("torch._foreach_"), 5)
+        self.assertIn("torch._foreach_add_(mean_list, weight_list, alpha=1 - decay)", edited)
         original, changed = subprocess.run([PYTHON, "-c", start + loops + end + edited], capture_output=True, text=True,
                                            check=True).stdout.splitlines()
         self.assertEqual(original, changed)

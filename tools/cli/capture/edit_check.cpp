@@ -55,10 +55,15 @@ void write_hunks(JsonWriter& json, const ScriptPatch& patch) {
 
 /// Returns the request that tools/python/stepcast_capture/edits/patch.py reads.
 std::string request_for(const ScriptPatch& patch, const std::vector<ScriptChange>& changes,
-                        const CaptureRecipe& recipe) {
+                        std::string_view rule, const CaptureRecipe& recipe) {
   JsonWriter json(JsonWriter::Layout::kOneLine);
   json.begin_object();
   json.member("folder", recipe.command.folder);
+  json.member("rule", rule);
+  std::vector<std::string> files;
+  for (const auto& [path, signature] : recipe.inputs.value_or(ScriptInputs{}))
+    if (path.ends_with(".py") && !is_installed_file(path)) files.push_back(path);
+  write_list(json, "files", files);
   json.key("hunks");
   write_hunks(json, patch);
   json.key("changes");
@@ -80,13 +85,13 @@ std::string request_for(const ScriptPatch& patch, const std::vector<ScriptChange
 }
 
 void change_sources(ScriptPatch& patch, const std::vector<ScriptChange>& changes,
-                    const CaptureRecipe& recipe, const Library& library) {
+                    std::string_view rule, const CaptureRecipe& recipe, const Library& library) {
   for (const ScriptChange& change : changes)
     patch.paths.try_emplace(change.lines.front().file,
                             real_path(change.lines.front().file, recipe));
   const ProgramOutput output =
       run_program({recipe.python, "-I", "-S", "-B", recorder_file("edits/__main__.py", library)},
-                  request_for(patch, changes, recipe));
+                  request_for(patch, changes, rule, recipe));
   abort_if_interrupted();
   if (output.code != 0)
     throw Error(ErrorKind::kUnsupported, recipe.python + " could not edit a copy of the source");
@@ -95,6 +100,10 @@ void change_sources(ScriptPatch& patch, const std::vector<ScriptChange>& changes
     throw Error(ErrorKind::kUnsupported, *reason->as_string());
   patch.diff = *answer.member("diff")->as_string();
   patch.folder = *answer.member("folder")->as_string();
+  patch.last = {.comparing_hunks = *answer.member("comparing_hunks")->as_string(),
+                .flag = *answer.member("flag")->as_string(),
+                .own_switch = *answer.member("switch")->as_string()};
+  if (!patch.last.flag.empty()) patch.arguments.emplace_back(patch.last.flag, "on");
   patch.hunks.clear();
   for (const JsonValue& hunk : answer.member("hunks")->elements())
     patch.hunks.push_back({*hunk.member("file")->as_string(), *hunk.member("line")->as_integer(),
@@ -104,6 +113,7 @@ void change_sources(ScriptPatch& patch, const std::vector<ScriptChange>& changes
 
 ScriptPatch with_edit(ScriptPatch patch, const Edit& edit, const CaptureRecipe& recipe,
                       const Library& library) {
+  patch.last = {};
   std::vector<ScriptChange> of_sources;
   for (const ScriptChange& change : edit.changes)
     if (change.action == kSetArgument || change.action == kSetVariable)
@@ -111,7 +121,7 @@ ScriptPatch with_edit(ScriptPatch patch, const Edit& edit, const CaptureRecipe& 
           .emplace_back(change.arguments.at(0), change.arguments.at(1));
     else
       of_sources.push_back(change);
-  if (!of_sources.empty()) change_sources(patch, of_sources, recipe, library);
+  if (!of_sources.empty()) change_sources(patch, of_sources, edit.rule, recipe, library);
   std::fprintf(stderr, "explain: checking %s\n", edit.change.c_str());
   return patch;
 }
@@ -119,7 +129,9 @@ ScriptPatch with_edit(ScriptPatch patch, const Edit& edit, const CaptureRecipe& 
 CaptureRecipe patched(CaptureRecipe recipe, const ScriptPatch& patch) {
   JsonWriter json(JsonWriter::Layout::kOneLine);
   write_hunks(json, patch);
-  recipe.command.variables.push_back(std::string(kHunksVariable) + "=" + json.text());
+  const std::string& comparing = patch.last.comparing_hunks;
+  recipe.command.variables.push_back(std::string(kHunksVariable) + "=" +
+                                     (comparing.empty() ? json.text() : comparing));
   for (const auto& [name, value] : patch.variables)
     recipe.command.variables.push_back(name + "=" + value);
   return recipe;

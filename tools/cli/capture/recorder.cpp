@@ -5,6 +5,7 @@
 #include <cstdio>
 #include <filesystem>
 
+#include "sim/apps/choose/advice/script_patch.h"
 #include "sim/base/file_io.h"
 #include "sim/base/input_guard.h"
 #include "sim/base/json_fields.h"
@@ -95,14 +96,16 @@ Recording run_recorder(const Run& run, const std::string& introduction, const Li
                       ", and without a training step: " + reason);
   }
   const JsonValue outcome = parse_json(ending.outcome, "the recorder's outcome").root();
-  // Only a search needs to know why a repeated capture has failed.
-  if (const auto message = outcome.member("message"))
-    isolated.fail(
-        ending, static_cast<ErrorKind>(*outcome.member("code")->as_integer()),
-        *message->as_string(),
-        run.recipe.command.is_quiet && outcome.member("problem")->as_string() == kNoProcessGroupCode
-            ? kNoProcessGroupCode
-            : "");
+  if (const auto message = outcome.member("message")) {
+    // Only a search and the check of a patch need to know why a repeated capture has failed.
+    std::string_view problem;
+    for (const std::string_view code :
+         {kNoProcessGroupCode, kPatchDiffersCode, kPatchNotComputedCode})
+      if (run.recipe.command.is_quiet && outcome.member("problem")->as_string() == code)
+        problem = code;
+    isolated.fail(ending, static_cast<ErrorKind>(*outcome.member("code")->as_integer()),
+                  *message->as_string(), problem);
+  }
   run.recipe.python = *outcome.member("python")->as_string();
   std::vector<std::string> files = isolated.files_read();
   run.recipe.inputs = inputs_among(files, start,

@@ -7,8 +7,9 @@ from typing import Any
 
 import torch
 
-from stepcast_capture import script_names
+from stepcast_capture import edited_sources, script_names
 from stepcast_capture.call_site import source_line
+from stepcast_capture.edits import real_numbers
 from stepcast_capture.log import Operator
 from stepcast_capture.model_sites import ModelSites, direct_caller_of_forward
 from stepcast_capture.passes import Passes
@@ -45,6 +46,8 @@ class EditSites:
         self._lacks_sdpa = False
         for module, kind, method in CONFIGURABLE:
             self._watch(module, kind, method)
+        if edited_sources.has_comparisons():
+            real_numbers.keep_buffers()
 
         @replaces(torch.utils.data.DataLoader, "__init__")
         def noticed(call: Call, num_workers: int) -> None:

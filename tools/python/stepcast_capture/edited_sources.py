@@ -11,6 +11,7 @@ from importlib.machinery import SourceFileLoader
 from typing import Any
 
 VARIABLE = "STEPCAST_EDITED_LINES"  # the JSON list of hunks, as edits/__main__.py prints it
+COMPARISON = "stepcast_capture.edits.real_numbers"  # the module that hunks call to have their code computed
 
 
 def with_hunks(original: bytes, hunks: list[dict[str, Any]]) -> bytes:
@@ -20,6 +21,10 @@ def with_hunks(original: bytes, hunks: list[dict[str, Any]]) -> bytes:
     for hunk in reversed(hunks):
         lines[hunk["line"] - 1:hunk["line"] - 1 + hunk["removed"]] = [hunk["text"].encode()]
     return b"".join(lines)
+
+
+def has_comparisons() -> bool:
+    return COMPARISON in os.environ.get(VARIABLE, "")
 
 
 @functools.cache

@@ -351,6 +351,8 @@ class Advisor {
     else if (check_)
       edit.why_no_patch = deferred_.contains(trial.rule) ? deferred_.at(trial.rule).reason
                                                          : "it follows an edit that has none";
+    if (edit.patch && !edit.patch->last.flag.empty())
+      edit.edit.change = "the script's own --" + edit.patch->last.flag;
     // After a change of precision, discard the cached savings so that the rules are evaluated
     // again. For example, alignment and layout edits pay off only once the new precision enables
     // tensor cores.
@@ -366,11 +368,17 @@ class Advisor {
     if (finding && savings_.contains(&rule))
       advice_.minor.push_back({finding->edit, step_time() / (step_time() - savings_[&rule])});
     else if (finding && !finding->rewrite)
-      advice_.unpriced.push_back(finding->edit);
+      add_unpriced(rule, finding->edit);
     else if (!finding && !closed_.contains(&rule) && deferred_.contains(&rule) &&
              rule.stage == Stage::kSpeed)
-      advice_.unpriced.push_back(
-          deferred_.at(&rule).edit);  // Compilation has hidden its operators.
+      add_unpriced(rule, deferred_.at(&rule).edit);  // Compilation has hidden its operators.
+  }
+
+  void add_unpriced(const Rule& rule, Edit edit) {
+    if (deferred_.contains(&rule) && !edit.changes.empty())
+      edit.caveat +=
+          (edit.caveat.empty() ? "No patch: " : " No patch: ") + deferred_.at(&rule).reason + ".";
+    advice_.unpriced.push_back(std::move(edit));
   }
 
   const Scenario scenario_;

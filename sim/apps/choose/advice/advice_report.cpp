@@ -86,6 +86,8 @@ std::string caveats_of(const PricedEdit& row) {
   if (row.edit.numerics == Numerics::kModel) append_item(text, " ", "Changes the model.");
   if (!row.why_no_patch.empty())
     append_item(text, " ", "Estimated, without a patch: " + row.why_no_patch + ".");
+  if (row.patch && !row.patch->last.own_switch.empty())
+    append_item(text, " ", "Prefer the script's own switch, " + row.patch->last.own_switch + ".");
   if (!row.is_firm())
     append_item(text, " ", "Uncertain: " + speedup_text(row.least_speedup, row.max_speedup) + ".");
   return text;
@@ -115,11 +117,16 @@ Table edits_table(const Advice& advice, const ShownUnit& time) {
 std::vector<std::string> command_changes(const ScriptPatch& patch) {
   std::vector<std::string> words;
   for (const auto& [name, value] : patch.variables) words.push_back(name + "=" + value);
-  for (const auto& [name, value] : patch.arguments) words.push_back("--" + name + "=" + value);
+  for (const auto& [name, value] : patch.arguments)
+    words.push_back("--" + name + (value == "on" ? "" : "=" + value));
   return words;
 }
 
-/// Says which rows a capture has checked. A page also gets the command that applies them, which a
+bool is_computed(const PricedEdit& row) {
+  return row.patch && !row.patch->last.comparing_hunks.empty();
+}
+
+/// Says what the check has covered. A page also gets the command that applies them, which a
 /// terminal shows as the next step.
 void add_patch(Document& document, const Advice& advice) {
   if (!advice.patch()) return;
@@ -127,8 +134,16 @@ void add_patch(Document& document, const Advice& advice) {
   const std::string rows = patched_rows_text(advice);
   std::string words;
   for (const std::string& word : command_changes(patch)) append_item(words, " and ", word);
-  document.paragraph("Captures of the patched script have checked " + rows +
-                     ", with the same parameter groups, gradient reductions and batches." +
+  std::string computed;
+  for (std::size_t i = 0; i < advice.edits.size(); ++i)
+    if (is_computed(advice.edits[i]))
+      append_item(computed, " and ", "row " + std::to_string(i + 1));
+  document.paragraph("Checked for " + rows +
+                     ": the source, and the parameter groups, gradient reductions and batches of "
+                     "the first three steps. " +
+                     (computed.empty() ? "No values were compared."
+                                       : "Values were compared for " + computed +
+                                             ", at a small size on the CPU.") +
                      (words.empty() ? "" : " Your command needs " + words + "."));
   if (!patch.file.empty() && document.shows(Detail::kPage))
     document.command("Apply " + rows, patch.apply_command);
@@ -157,7 +172,8 @@ void add_edits(Document& document, const Advice& advice) {
               ".");
     }
     if (!note.empty()) document.optional(need).paragraph("(" + number + ") " + note);
-    if (row.edit.numerics == Numerics::kRounding) append_item(rounded, ", ", number);
+    if (row.edit.numerics == Numerics::kRounding && row.why_no_patch.empty())
+      append_item(rounded, ", ", number);
   }
   if (!rounded.empty())
     document.optional(Need::kMedium).paragraph("Edits that change only rounding: " + rounded + ".");
@@ -205,6 +221,7 @@ void write_patch(JsonWriter& json, const ScriptPatch& patch) {
     json.member("file", patch.file);
     json.member("folder", patch.folder);
   }
+  if (!patch.last.own_switch.empty()) json.member("own_switch", patch.last.own_switch);
   write_list(json, "command_changes", command_changes(patch));
   json.end_object();
 }
@@ -231,6 +248,7 @@ void write_members(JsonWriter& json, const PricedEdit& row) {
   json.member("speedup_high", row.max_speedup);
   json.member("is_firm", row.is_firm());
   json.member("is_checked", row.patch.has_value());
+  json.member("is_computed", is_computed(row));
   if (row.patch) write_patch(json, *row.patch);
   if (!row.why_no_patch.empty()) json.member("why_no_patch", row.why_no_patch);
   write_edits(json, "alternatives", row.alternatives);

@@ -42,6 +42,10 @@ CheckedEdit PatchCheck::check(const EditedScript& script, const Edit& edit) cons
   try {
     checked.script.emplace(scenario_, patcher_.capture(checked.patch));
   } catch (const Error& error) {
+    const std::string_view code = error.problems().front().code;
+    if (code == kPatchDiffersCode)
+      return {.reason = "it would change the training: " + first_line(error), .has_failed = true};
+    if (code == kPatchNotComputedCode) return {.reason = first_line(error)};
     if (error.kind() == ErrorKind::kUnsupported)
       return {.reason = "the patched script cannot be captured: " + first_line(error)};
     return {.reason = "the patched script fails: " + first_line(error), .has_failed = true};

@@ -5,12 +5,18 @@
 #include <functional>
 #include <map>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
 #include "sim/apps/choose/advice/edit.h"
 
 namespace stepcast {
+
+/// The codes of the errors with which a capture reports that the patched code computes other
+/// numbers than the original, or that the two could not be computed.
+inline constexpr std::string_view kPatchDiffersCode = "patch_differs",
+                                  kPatchNotComputedCode = "patch_not_computed";
 
 /// Replaces `removed` lines of the user's file, from `line` on, by `text`.
 struct PatchHunk {
@@ -31,6 +37,15 @@ struct ScriptPatch {
   /// Once the diff is saved: its file, and the shell-quoted words of the command that applies it.
   std::string file = {};
   std::vector<std::string> apply_command = {};
+
+  /// What concerns only the last of the edits.
+  struct LastEdit {
+    /// If the edit rewrites a computation: `hunks` as JSON, with calls that make a capture compare
+    /// both versions on real numbers. They have the same lines as `hunks`.
+    std::string comparing_hunks;
+    std::string flag;        ///< the script's own flag, if it makes the edit in place of a diff
+    std::string own_switch;  ///< another setting of the script for this feature, and its file
+  } last = {};
 
   /// Returns the place in the user's file that `patched`, a place in the patched file, came from.
   SourceLocation original(SourceLocation patched) const;

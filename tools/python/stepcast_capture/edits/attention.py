@@ -7,15 +7,20 @@ from __future__ import annotations
 
 import ast
 import dataclasses
+import math
 import re
 from typing import Any
 
-from stepcast_capture.edits.causal_masks import constant, triangle
-from stepcast_capture.edits.source import NoPatch, Source, called_name, names_in, variables_in
+from stepcast_capture.edits.causal_masks import constant, has_only_zeros_and_ones, triangle
+from stepcast_capture.edits.program import changed_by, enclosing, is_stored, nodes_in, root_of
+from stepcast_capture.edits.source import (ATOMS, NoPatch, Source, ancestors, called_name, names_in, parent_of,
+                                           variables_in)
 
 CASTS = ("float", "to", "type", "type_as", "contiguous", "half", "bfloat16")
 SWAPS_LAST_TWO = (r"transpose\((-[12], -[12]|[23], [23])\)", r"permute\(0, 1, 3, 2\)")
 SWAPS_LAST_TWO_OF_THREE = (r"transpose\((-[12], -[12]|[12], [12])\)", r"permute\(0, 2, 1\)")
+# The sizes of the scores that the queries or the keys have too.
+SIZE = r"(?:size\(|shape\[)-([12])[)\]]"
 HIDES = -1e4  # A score of this value or less gets no weight in the softmax.
 
 
@@ -24,6 +29,8 @@ class Mask:
     node: Any
     hides_where: bool | None  # the value of a Boolean mask that hides a score; None for a bias that is added
     statement: Any  # the statement that applies it
+    fill: float  # the value of a hidden score
+    is_number: bool  # whether it has zeros and ones in place of Booleans
 
 
 def _operands(node: Any) -> tuple[Any, list[Any]]:
@@ -39,6 +46,10 @@ def _keyword(call: ast.Call, name: str, otherwise: list[Any]) -> Any:
     return next((each.value for each in call.keywords if each.arg == name), otherwise[0] if otherwise else None)
 
 
+def _atom(code: str) -> str:
+    return code if isinstance(ast.parse(code, mode="eval").body, ATOMS) else f"({code})"
+
+
 class Attention:
     def __init__(self, source: Source, dimensions: int) -> None:
         self._source, self._dimensions = source, dimensions
@@ -47,7 +58,9 @@ class Attention:
         self._statement: Any = None
         self._is_conditional = self._has_softmax = False
         self._query = self._key = self._scale = self._dropout = ""
-        self._read: set[str] = set()  # the variables that the call of SDPA reads in place of earlier statements
+        # The variables that the call of SDPA reads in place of earlier statements, with the first such line.
+        self._read: dict[str, int] = {}
+        self._steps: list[Any] = []  # the statements that compute the scores
         self._masks: list[Mask] = []
 
     def fuse(self, statements: list[Any]) -> None:
@@ -55,37 +68,94 @@ class Attention:
         own = [each for each in earlier if self._follow(each)]
         gemm, value = self._values_gemm(last)
         kept = [each for each in earlier if each not in own]
-        if any(variables_in(each, ast.Store) & self._read for each in kept if own and each.lineno > own[0].lineno):
-            raise NoPatch("an operand of the attention is changed between its two GEMMs")
-        arguments = [self._query, self._key, self._source.text(value)]
+        self._require_same_operands(earlier)
+        source, mark = self._source, self._source.compare_with(
+            "\n".join([*map(ast.unparse, earlier), f"result = {ast.unparse(gemm)}"]),
+            triangles=self._triangles(statements))
+        source.insert_before(statements[0], [mark])
+        query, masks = self._mask_arguments(own, last)
+        arguments = [query, self._key, source.text(value)]
         if self._dimensions == 3:  # The fused kernels take only four dimensions.
-            arguments = [f"({each})[None]" if " " in re.sub(r"\(.*\)|\[.*\]", "", each) else f"{each}[None]"
-                         for each in arguments]
-        arguments += self._mask_arguments(own, last)
-        arguments += [f"dropout_p={self._dropout}"] * bool(self._dropout) + [f"scale={self._scale or '1.0'}"]
-        call = f"{self._source.alias_of('torch.nn.functional')}.scaled_dot_product_attention({', '.join(arguments)})"
-        self._source.replace(gemm, self._without_scores(call) + "[0]" * (self._dimensions == 3))
+            arguments = [f"{_atom(each)}[None]" for each in arguments]
+        arguments += masks + [f"dropout_p={self._dropout}"] * bool(self._dropout) + [f"scale={self._scale or '1.0'}"]
+        call = f"{source.alias_of('torch.nn.functional')}.scaled_dot_product_attention({', '.join(arguments)})"
+        call = self._without_scores(call) + "[0]" * (self._dimensions == 3)
+        source.pieces[-1]["new"] = f"result = {call}"
+        source.insert_before(last, [mark])
+        source.replace(gemm, call)
         for name in names_in([*kept, last]):
-            if name.id in self._scores and self._reads_type(name) and gemm not in self._source.ancestors(name):
-                self._source.replace(name, self._like_scores())
-        later = {name.id for name in names_in(self._source.scope_of(last)) if name.lineno > last.end_lineno} | {
-            name.id for name in names_in(last)
-            if gemm not in self._source.ancestors(name) and not self._reads_type(name)}
-        # A variable that the last statement assigns again no longer holds the scores afterwards.
-        if unknown := sorted(self._scores & later - variables_in(last, ast.Store)):
-            self._source.insert_before(last, [f"{' = '.join(unknown)} = None  # Fused attention does not compute it."])
+            if name.id in self._scores and (read := self._metadata(name)) and gemm not in ancestors(name):
+                source.replace(read, self._without_scores(ast.unparse(read)))
+        self._drop_scores(statements, gemm)
+
+    def _require_same_operands(self, statements: list[Any]) -> None:
+        """SDPA reads its operands later than the script did, so the statements that stay may only assign other
+        variables."""
+        for node in nodes_in(statements):
+            if (node if isinstance(node, ast.stmt) else enclosing(node, ast.stmt)) in self._steps:
+                continue
+            if isinstance(node, ast.stmt) and not isinstance(node, (ast.Assign, ast.If, ast.Assert, ast.Raise)) or \
+                    changed_by(node) or isinstance(node, ast.Name) and is_stored(node) and \
+                    node.lineno > self._read.get(node.id, math.inf):
+                raise NoPatch("an operand of the attention is changed between its two GEMMs, or may be")
+        program = self._source.program
+        program.forbid((node for node in program.reached_from(statements) if root_of(changed_by(node)) == "self"),
+                       "may change an operand of the attention between its two GEMMs")
+        if self._scores & self._read.keys() - {name.id for name in names_in(statements) if self._metadata(name)}:
+            raise NoPatch("the scores replace an operand of the attention")
+
+    def _triangles(self, statements: list[Any]) -> dict[str, list[str]]:
+        """Returns the masks that exist before `statements` and that the source shows to be triangular."""
+        assigned = variables_in(statements, ast.Store)
+        return {ast.unparse(node): [str(float(each)) for each in matrix] for node in nodes_in(statements)
+                if isinstance(node, (ast.Name, ast.Attribute)) and not variables_in(node) & assigned and
+                (matrix := triangle(self._source, node)) and matrix[0] != matrix[1]}
+
+    def _drop_scores(self, statements: list[Any], gemm: Any) -> None:
+        """Later code may only return the scores, to callers that ignore them."""
+        source, program, last = self._source, self._source.program, statements[-1]
+        function, block = source.scope_of(last), source.block_of(last)
+        inside, returned = set(nodes_in([*statements[:-1], gemm])), set()
+        for name in names_in(function):
+            if name.id not in self._scores or name in inside or last in ancestors(name) and self._metadata(name) or \
+                    name.lineno < statements[0].lineno and not enclosing(last, (ast.For, ast.While)) and \
+                    enclosing(name, (ast.FunctionDef, ast.Lambda)) is function:
+                continue
+            if any(isinstance(each, ast.Assign) and name.id in variables_in(each.targets, ast.Store) and
+                   (each.end_lineno or 0) < name.lineno for each in block[block.index(last):]):
+                continue
+            items = parent_of(name)
+            if not isinstance(items, ast.Tuple) or not isinstance(parent_of(items), ast.Return):
+                program.forbid([enclosing(name, ast.stmt)], "uses the attention weights, which SDPA does not compute")
+            calls = list(program.calls_of(function))
+            program.forbid([*(call for call in calls if not program.ignores_result(call, items.elts.index(name))),
+                            *program.mentions("register_forward_hook")] if calls else [parent_of(items)],
+                           "may use the attention weights, which SDPA does not compute")
+            returned.add(name.id)
+        if returned:
+            source.insert_before(last, [f"{' = '.join(sorted(returned))} = None  # SDPA does not compute it."])
+
+    def _reads_later(self, *nodes: Any) -> None:
+        for name in names_in(list(nodes)):
+            self._read.setdefault(name.id, name.lineno)
 
     def _uses_scores(self, node: ast.AST) -> bool:
-        return any(name.id in self._scores and not self._reads_type(name) for name in names_in(node))
+        return any(name.id in self._scores and not self._metadata(name) for name in names_in(node))
 
-    def _reads_type(self, name: ast.Name) -> bool:
-        """Returns whether only the device or the dtype of a variable is read, for which the queries can stand in."""
-        return getattr(next(self._source.ancestors(name), None), "attr", "") in ("device", "dtype")
+    def _metadata(self, name: ast.Name) -> Any:
+        """Returns the expression around `name` if that reads only its device, its dtype or one of its last two sizes,
+        for which the queries and the keys can stand in."""
+        return next((each for each in list(ancestors(name))[:2] if isinstance(each, ast.expr) and
+                     re.fullmatch(rf"{name.id}\.(device|dtype|{SIZE})", ast.unparse(each))), None)
 
     def _like_scores(self) -> str:
-        return self._query if self._query.isidentifier() else f"({self._query})"
+        return _atom(self._query)
 
     def _without_scores(self, line: str) -> str:
+        sizes = {"2": f"{self._like_scores()}.size(-2)",
+                 "1": f"{_atom(self._key)}.size(-2)".replace(".mT.contiguous().size(-2)", ".size(-1)")}
+        for name in self._scores:
+            line = re.sub(rf"(?<![\w.]){name}\.{SIZE}", lambda found: sizes[found[1]], line)
         return re.sub(rf"(?<![\w.])({'|'.join(self._scores)})(?=\.(device|dtype)\b)", lambda _: self._like_scores(),
                       line) if self._scores else line
 
@@ -101,9 +171,13 @@ class Attention:
         if isinstance(statement, ast.If) and self._query and not self._uses_scores(statement.test):
             return self._follow_branch(statement)
         self._statement = statement
+        self._steps.append(statement)
         if updates:
             self._step(ast.BinOp(ast.Name(statement.target.id, ast.Load()), statement.op, statement.value))
         elif isinstance(statement, ast.Expr) and called_name(statement.value).endswith("_"):
+            if not all(called_name(each).endswith("_") for each in ast.walk(statement)
+                       if isinstance(each, ast.Call) and self._uses_scores(each)):
+                raise self._reject(statement)
             self._step(statement.value)
         elif isinstance(statement, ast.Assign) and len(statement.targets) == 1 and \
                 isinstance(statement.targets[0], ast.Name):
@@ -117,14 +191,20 @@ class Attention:
         return True
 
     def _follow_branch(self, branch: Any) -> bool:
-        """Follows an `if` that applies a mask, or dropout. Its other statements stay."""
+        """Follows an `if` that applies a mask, a scale or dropout. Its other statements stay."""
         outer, dropout, scale, has_softmax = self._is_conditional, self._dropout, self._scale, self._has_softmax
         self._is_conditional = True
         own = [each for each in (*branch.body, *branch.orelse) if self._follow(each)]
         self._is_conditional = outer
-        if (scale, has_softmax) != (self._scale, self._has_softmax) or \
-                dropout != self._dropout and (len(own) > 1 or branch.orelse or len(branch.body) > 1):
+        if has_softmax != self._has_softmax:
             raise self._reject(branch)
+        if (scale, dropout) != (self._scale, self._dropout):
+            if len(own) > 1 or branch.orelse or len(branch.body) > 1 or \
+                    any(isinstance(each, ast.Call) for each in ast.walk(branch.test)):
+                raise self._reject(branch)
+            self._reads_later(branch.test)
+        if scale != self._scale:
+            self._scale = f"{_atom(self._scale)} if {self._source.operand(branch.test)} else {scale or '1.0'}"
         if dropout != self._dropout:
             self._dropout = f"({self._dropout}) if {self._source.text(branch.test)} else 0.0"
         return True
@@ -141,9 +221,11 @@ class Attention:
             raise self._reject(node)
         name = called_name(node).rstrip("_")
         tensor, others = _operands(node)
+        if isinstance(node.func, ast.Name) and self._source.program.definitions(node.func.id):
+            raise self._reject(node)
         if name == "where" and len(others) == 2 and (constant(others[1]) or 0) <= HIDES:
             self._step(others[0])
-            return self._add_mask(node, tensor, False)
+            return self._add_mask(node, tensor, False, constant(others[1]) or 0)
         # A module of the model, such as self.attn_dropout, takes the scores as its only argument.
         if len(node.args) == 1 and not node.keywords and (kind := self._module_kind(node.func)):
             self._step(node.args[0])
@@ -152,31 +234,32 @@ class Attention:
                 self._drop(node, f"{module}.p if {module}.training else 0.0")
         self._step(tensor or node.func)
         if name == "masked_fill" and len(others) + len(node.keywords) == 2 and \
-                self._hides(_keyword(node, "value", others[1:])):
-            self._add_mask(node, _keyword(node, "mask", others), True)
+                (fill := self._number(_keyword(node, "value", others[1:]))) <= HIDES:
+            self._add_mask(node, _keyword(node, "mask", others), True, fill)
         elif name == "softmax":
             self._softmax(node, constant(_keyword(node, "dim", others) or node))
         elif name == "dropout" and (rate := _keyword(node, "p", others)):
             is_on = _keyword(node, "training", others[1:])
-            self._drop(node, self._source.text(rate) + (f" if {self._source.text(is_on)} else 0.0" if is_on else ""))
-        elif name in ("mul", "div") and len(others) == 1 and not self._has_softmax:
+            self._reads_later(rate, is_on or rate)
+            self._drop(node, f"{self._source.operand(rate)} if {self._source.operand(is_on)} else 0.0" if is_on else
+                       self._source.text(rate))
+        elif name in ("mul", "div") and len(others) == 1 and not node.keywords and not self._has_softmax:
             self._multiply(node, others[0], "*" if name == "mul" else "/")
-        elif name not in CASTS:
+        elif name not in CASTS or self._is_conditional and (others or node.keywords):
             raise self._reject(node)
 
-    def _hides(self, value: Any) -> bool:
-        matrix = value and triangle(self._source, value)
-        return bool(matrix and max(matrix) <= HIDES)
+    def _number(self, value: Any) -> float:
+        """Returns the value of a constant, or 0 if the source does not show it."""
+        return max(triangle(self._source, value) or [0])
 
-    def _module_kind(self, function: ast.expr) -> str:
-        """Returns "Dropout" or "Softmax" if the class assigns only such a module to `function`, and otherwise ""."""
-        owner = next((each for each in self._source.ancestors(self._statement) if isinstance(each, ast.ClassDef)), None)
-        built = [each.value for each in (ast.walk(owner) if owner else ()) if isinstance(each, ast.Assign) and
-                 ast.unparse(each.targets[0]) == ast.unparse(function)]
-        if len(built) != 1 or not isinstance(built[0], ast.Call):
+    def _module_kind(self, function: Any) -> str:
+        """Returns "Dropout" or "Softmax" if `function` can only be such a module of PyTorch, and otherwise ""."""
+        program = self._source.program
+        built = program.only_value(function) if isinstance(function, ast.Attribute) else function
+        if not (kind := called_name(built)) or program.definitions(kind) or \
+                built is not function and program.mentions("register_forward_hook", "register_forward_pre_hook"):
             return ""
-        is_over_keys = constant(_keyword(built[0], "dim", built[0].args) or built[0]) in (-1, self._dimensions - 1)
-        kind = called_name(built[0])
+        is_over_keys = constant(_keyword(built, "dim", built.args) or built) in (-1, self._dimensions - 1)
         return kind if kind == "Dropout" or kind == "Softmax" and is_over_keys else ""
 
     def _gemm(self, node: Any, equation: str) -> tuple[Any, Any, bool] | None:
@@ -196,7 +279,7 @@ class Attention:
 
     def _start(self, node: Any, query: Any, key: Any, is_einsum: bool) -> None:
         self._query, self._key = self._source.text(query), self._source.text(key)
-        self._read |= variables_in([query, key])
+        self._reads_later(query, key)
         if is_einsum:
             return
         swaps = SWAPS_LAST_TWO if self._dimensions == 4 else SWAPS_LAST_TWO_OF_THREE
@@ -217,25 +300,43 @@ class Attention:
         scores, other = (node.left, node.right) if is_left else (node.right, node.left)
         if self._uses_scores(other) or not is_left and not isinstance(node.op, (ast.Add, ast.Mult)):
             raise self._reject(node)
+        if isinstance(node.op, ast.Sub):
+            return self._multiplied_mask(node)
         self._step(scores)
         if isinstance(node.op, ast.Add):
-            self._add_mask(node, other, None)
+            self._add_mask(node, other, None, -math.inf)
         elif isinstance(node.op, (ast.Mult, ast.Div)):
             self._multiply(node, other, "*" if isinstance(node.op, ast.Mult) else "/")
         else:
             raise self._reject(node)
 
+    def _multiplied_mask(self, node: Any) -> None:
+        """Follows `scores * mask - 1e10 * (1 - mask)`, as the original GPT-2 has it."""
+        if all(isinstance(getattr(each, "op", None), ast.Mult) for each in (node.left, node.right)):
+            mask = node.left.right
+            for large, inverse in ((node.right.left, node.right.right), (node.right.right, node.right.left)):
+                if ast.unparse(inverse) in (f"{one} - {ast.unparse(mask)}" for one in (1, 1.0)) and \
+                        -self._number(large) <= HIDES and has_only_zeros_and_ones(self._source, mask):
+                    self._step(node.left.left)
+                    return self._add_mask(node, mask, False, -self._number(large), is_number=True)
+        raise self._reject(node)
+
     def _multiply(self, node: Any, factor: Any, operator: str) -> None:
-        if any(mask.hides_where is None for mask in self._masks):  # SDPA does not scale its bias.
+        # SDPA scales neither a bias nor a fill. A branch that the check does not take could scale by a tensor.
+        if any(mask.hides_where is None or mask.fill > -math.inf for mask in self._masks) or \
+                self._uses_scores(factor) or self._is_conditional and constant(factor) is None and \
+                not re.fullmatch(r"(1(\.0)? / )?(math\.sqrt|float)\(.*\)( \*\* \S+)?", ast.unparse(factor)):
             raise self._reject(node)
-        self._read |= variables_in(factor)
+        self._reads_later(factor)
         self._scale = self._source.text(factor) if operator == "*" and not self._scale else \
             f"{f'({self._scale})' if self._scale else '1'} {operator} {self._source.operand(factor)}"
 
-    def _add_mask(self, node: Any, mask: Any, hides_where: bool | None) -> None:
+    def _add_mask(self, node: Any, mask: Any, hides_where: bool | None, fill: float, is_number: bool = False) -> None:
         if self._has_softmax or self._uses_scores(mask):
             raise self._reject(node)
-        self._masks.append(Mask(mask, hides_where, self._statement))
+        if any(each.fill != fill for each in self._masks):
+            raise NoPatch("its masks hide scores by different values, which matters if all keys of a query are hidden")
+        self._masks.append(Mask(mask, hides_where, self._statement, fill, is_number))
 
     def _softmax(self, node: Any, dimension: float | None) -> None:
         if self._has_softmax or dimension not in (-1, self._dimensions - 1):
@@ -275,25 +376,25 @@ class Attention:
             values = f"{hidden}, {seen}" if mask.hides_where else f"{seen}, {hidden}"
             return f"{source.alias_of('torch')}.where({source.text(node)}, {values}).to({like}.dtype)"
         if not mask.hides_where:
-            return source.text(node)
+            return f"{source.operand(node)}.bool()" if mask.is_number else source.text(node)
         if isinstance(node, ast.Compare) and [type(each) for each in node.ops] == [ast.Eq]:
             return f"{source.operand(node.left)} != {source.text(node.comparators[0])}"
         is_inverted = isinstance(node, ast.UnaryOp) and isinstance(node.op, ast.Invert)
         return source.text(node.operand) if is_inverted else f"~{source.operand(node)}"
 
-    def _mask_arguments(self, own: list[Any], last: Any) -> list[str]:
-        """Removes the statements `own`, which compute the scores, and returns the arguments for their masks. A mask is
-        assigned where the script applied it, so that the conditions around it and its variables stay as they are."""
+    def _mask_arguments(self, own: list[Any], last: Any) -> tuple[str, list[str]]:
+        """Removes the statements `own`, which compute the scores, and returns the queries and the arguments for the
+        masks. A mask is assigned where the script applied it, so that its conditions and its variables stay."""
         source, masks = self._source, self._masks
         is_only = len(masks) == 1 and masks[0].statement in (*own, last)
         is_causal = is_only and self._is_causal(masks[0])
         name = source.unused_name("sdpa_mask", last)
+        as_bias = any(mask.hides_where is None for mask in masks)
 
         def assignments(statement: Any) -> list[str]:
-            texts = [self._mask_text(mask, len(masks) > 1) for mask in masks
-                     if mask.statement is statement and not is_causal]
-            return [f"{name} = {text}" + (f" + (0 if {name} is None else {name})" if len(masks) > 1 else "")
-                    for text in texts]
+            texts = [self._mask_text(mask, as_bias) for mask in masks if mask.statement is statement and not is_causal]
+            earlier = f"{'+ (0' if as_bias else '& (True'} if {name} is None else {name})"
+            return [f"{name} = {_atom(text)} {earlier}" if len(masks) > 1 else f"{name} = {text}" for text in texts]
 
         def rewritten(statement: Any) -> list[str]:
             if not isinstance(statement, ast.If):
@@ -310,7 +411,17 @@ class Attention:
             source.replace_statements([statement], list(map(self._without_scores, rewritten(statement))))
         if assignments(last):
             source.insert_before(last, list(map(self._without_scores, assignments(last))))
-        return ["is_causal=True"] if is_causal else [f"attn_mask={name}"] if masks else []
+        if is_causal or not masks:
+            return self._query, ["is_causal=True"] * is_causal
+        if masks[0].fill == -math.inf:
+            return self._query, [f"attn_mask={name}"]
+        # With a finite fill, the script averages all values for such a query, whereas SDPA would return zeros.
+        query, empty = source.unused_name("sdpa_query", last), source.unused_name("all_masked", last)
+        lines = [f"{empty} = ~{name}.any(-1, keepdim=True)  # These queries weigh all keys equally.",
+                 f"{query}, {name} = {query}.masked_fill({empty}, 0), {name} | {empty}"]
+        source.insert_before(last, [f"{query} = {self._query}",
+                                    *(lines if is_only else [f"if {name} is not None:", *source.indented(lines)])])
+        return query, [f"attn_mask={name}"]
 
 
 def fuse(source: Source, lines: list[int], dimensions: str) -> None:

@@ -1,4 +1,4 @@
-"""Proves from the source that an attention mask is causal. A record cannot tell, since it has no values."""
+"""Proves from the source that an attention mask is causal. The check then compares that with its values."""
 from __future__ import annotations
 
 import ast
@@ -6,10 +6,12 @@ import math
 import operator
 from typing import Any
 
-from stepcast_capture.edits.source import Source, called_name
+from stepcast_capture.edits.program import Program, is_called, is_stored
+from stepcast_capture.edits.source import Source, called_name, name_of, parent_of
 
 # A square matrix with one value on and below its diagonal, and another above it.
 Triangle = tuple[float, float]
+FLOAT_MAX = 3.4028234663852886e38
 KEEPS_VALUES = ("view", "reshape", "unsqueeze", "to", "cuda", "float", "type_as", "contiguous", "clone", "detach")
 OPERATORS: dict[type, Any] = {ast.Eq: operator.eq, ast.NotEq: operator.ne, ast.Sub: operator.sub,
                               ast.Mult: operator.mul, ast.Gt: operator.gt, ast.Lt: operator.lt}
@@ -22,32 +24,41 @@ def constant(node: ast.AST) -> float | None:
     if isinstance(node, ast.UnaryOp) and isinstance(node.op, ast.USub):
         return None if (value := constant(node.operand)) is None else -value
     if isinstance(node, ast.Attribute):
-        limits = {"min": -math.inf, "max": math.inf} if called_name(node.value) == "finfo" else {"inf": math.inf}
+        limits = {"min": -FLOAT_MAX, "max": FLOAT_MAX} if called_name(node.value) == "finfo" else {"inf": math.inf}
         return limits.get(node.attr)
     if isinstance(node, ast.Call) and called_name(node) == "float" and node.args:
         return {"-inf": -math.inf, "inf": math.inf}.get(str(getattr(node.args[0], "value", "")).lower())
     return None
 
 
-def _definition(source: Source, node: Any) -> ast.expr | None:
-    """Returns the only value that the function assigns to a variable, or that the class assigns to self.NAME."""
-    text, kind = ast.unparse(node), ast.FunctionDef if isinstance(node, ast.Name) else ast.ClassDef
-    scope = next((each for each in source.ancestors(node) if isinstance(each, kind)), source.tree)
-    values: list[ast.expr | None] = []
-    for each in ast.walk(scope):
-        if isinstance(each, ast.arg) and each.arg == text:
-            values.append(None)
-        elif isinstance(each, ast.Call) and called_name(each) == "register_buffer" and len(each.args) > 1 and \
-                f"self.{getattr(each.args[0], 'value', '')}" == text:
-            values.append(each.args[1])
-        elif isinstance(each, (ast.Name, ast.Attribute)) and ast.unparse(each) == text:
-            parent = next(source.ancestors(each))
-            if isinstance(each.ctx, ast.Store):
-                values.append(parent.value if isinstance(parent, ast.Assign) else None)
-            # An assignment to its elements, or a method that works in place, changes it too.
-            elif isinstance(getattr(parent, "ctx", None), ast.Store) or getattr(parent, "attr", "").endswith("_"):
-                values.append(None)
-    return values[0] if len(values) == 1 else None
+def _only_reads(program: Program, use: Any, depth: int = 0) -> bool:
+    """Returns whether a use of a tensor neither changes it nor hands it to code that could."""
+    parent = parent_of(use)
+    if isinstance(parent, (ast.Attribute, ast.Subscript)) or is_called(use):
+        return name_of(parent) in ("shape", "size", "device", "dtype", "requires_grad") or \
+            not is_stored(parent) and not name_of(parent).endswith("_") and _only_reads(program, parent, depth)
+    if isinstance(parent, ast.Assign) and len(parent.targets) == 1 and isinstance(parent.targets[0], ast.Name):
+        return depth < 4 and _definition(program, parent.targets[0], depth + 1) is use
+    return isinstance(parent, (ast.Compare, ast.BinOp, ast.UnaryOp, ast.If, ast.AugAssign)) or \
+        called_name(parent) in ("masked_fill", "masked_fill_", "where", "register_buffer") or name_of(parent) == "bias"
+
+
+def _definition(program: Program, node: Any, depth: int = 0) -> Any:
+    """Returns the only value of a variable or of self.NAME, or None if any code of the program may change it."""
+    if isinstance(node, ast.Attribute) and (name_of(node.value) != "self" or program.definitions(node.attr) or
+                                            program.mentions("buffers", "named_buffers")):
+        return None
+    is_constant = all(is_stored(use) or _only_reads(program, use, depth) for use in program.uses_of(node))
+    return program.only_value(node) if is_constant else None
+
+
+def has_only_zeros_and_ones(source: Source, node: Any) -> bool:
+    for _ in range(8):
+        if matrix := triangle(source, node):
+            return set(matrix) <= {0, 1}
+        node = node.value if isinstance(node, ast.Subscript) else \
+            _definition(source.program, node) if isinstance(node, ast.Name) else None
+    return False
 
 
 def _keeps_the_corner(index: ast.expr) -> bool:
@@ -86,7 +97,7 @@ def triangle(source: Source, node: Any, depth: int = 0) -> Triangle | None:
     if (value := constant(node)) is not None:
         return value, value
     if isinstance(node, (ast.Name, ast.Attribute)):
-        definition = _definition(source, node)
+        definition = _definition(source.program, node)
         return triangle(source, definition, depth + 1) if definition else None
     if isinstance(node, ast.Subscript):
         return triangle(source, node.value, depth + 1) if _keeps_the_corner(node.slice) else None

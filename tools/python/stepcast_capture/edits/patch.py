@@ -2,6 +2,7 @@
 from __future__ import annotations
 
 import difflib
+import importlib.util
 import json
 import os
 import pathlib
@@ -9,14 +10,15 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 from stepcast_capture.edited_sources import with_hunks
-from stepcast_capture.edits import attention, calls, statements, training_loop, weight_loops
+from stepcast_capture.edits import attention, calls, conditions, reductions, statements, training_loop, weight_loops
+from stepcast_capture.edits.program import Program
 from stepcast_capture.edits.source import NoPatch, Source
 
 ACTIONS: dict[str, Callable[..., None]] = {
     "insert": statements.insert, "after_assignment": statements.after_assignment, "compile": statements.compile_lines,
     "compile_call": calls.compile_call, "keyword": calls.set_keyword,
     "call_on_blocks": calls.call_on_blocks, "shard_optimizer": calls.shard_optimizer,
-    "enclose": training_loop.enclose, "no_sync": training_loop.skip_reductions, "sdpa": attention.fuse,
+    "enclose": training_loop.enclose, "no_sync": reductions.skip_reductions, "sdpa": attention.fuse,
     "foreach": weight_loops.use_foreach}
 
 
@@ -62,24 +64,40 @@ def _folders(files: list[str], of_command: str) -> tuple[pathlib.Path, pathlib.P
 def _patch(request: dict[str, Any]) -> dict[str, Any]:
     originals: dict[str, bytes] = {}
     sources: dict[str, Source] = {}
-    for file in sorted({os.path.realpath(each["file"]) for each in (*request["hunks"], *request["changes"])}):
+    changed = sorted({os.path.realpath(each["file"]) for each in (*request["hunks"], *request["changes"])})
+    standard = os.path.dirname(os.path.realpath(os.__file__)) + os.sep
+    others = (file for file in map(os.path.realpath, request["files"]) if not str(file).startswith(standard))
+    for file in sorted({*changed, *others}):
         originals[file] = pathlib.Path(file).read_bytes()
-        sources[file] = Source(with_hunks(originals[file], [each for each in request["hunks"] if each["file"] == file]))
+        data = with_hunks(originals[file], [each for each in request["hunks"] if each["file"] == file])
+        sources[file] = Source(data if file in changed else importlib.util.decode_source(data).encode())
+    program, rule = Program(sources), request["rule"]
+    switch = conditions.own_switch(program, rule)
+    flag = conditions.compile_flag(program, switch) if switch and rule == "compile" else ""
     for change in request["changes"]:
-        ACTIONS[change["action"]](sources[os.path.realpath(change["file"])], change["lines"], *change["arguments"])
-    texts = {file: (_lines(originals[file]), _lines(source.edited())) for file, source in sources.items()}
+        source = sources[os.path.realpath(change["file"])]
+        source.program = program
+        conditions.require(rule, source, change)
+        if not flag:
+            ACTIONS[change["action"]](source, change["lines"], *change["arguments"])
+    texts = {file: (_lines(originals[file]), _lines(sources[file].edited())) for file in changed}
+    compared = [hunk for file in changed for hunk in _hunks(file, texts[file][0], _lines(sources[file].edited(True)))]
     root, folder = _folders(list(texts), request["folder"])
     return {"hunks": [hunk for file, (old, new) in texts.items() for hunk in _hunks(file, old, new)],
             "diff": "".join(_diff(os.path.relpath(file, root), old, new) for file, (old, new) in texts.items()
                             if old != new),
-            "folder": str(folder)}
+            "folder": str(folder), "flag": flag, "switch": program.quoted(switch) if switch and not flag else "",
+            "comparing_hunks": json.dumps(compared) if any(each.pieces for each in sources.values()) else ""}
 
 
 def answer(request: dict[str, Any]) -> dict[str, Any]:
-    """The request has the `hunks` of the earlier edits, the `changes` of the next one, whose lines are those after the
-    hunks, and the command's `folder`. The answer has the `hunks` and the `diff` of all edits and the `folder` in which
-    the diff applies, or a `reason`."""
+    """The request has the `hunks` of the earlier edits, the `rule` and the `changes` of the next one, whose lines are
+    those after the hunks, the user's Python `files`, and the command's `folder`. The answer has a `reason`, or else the
+    `hunks` and the `diff` of all edits, the `folder` in which the diff applies, and what ScriptPatch::LastEdit holds
+    (sim/apps/choose/advice/script_patch.h)."""
     try:
         return _patch(request)
     except (NoPatch, OSError) as error:
         return {"reason": str(error)}
+    except Exception as error:
+        return {"reason": f"stepcast's patcher has a bug, which is no fault of the script: {error!r}"}

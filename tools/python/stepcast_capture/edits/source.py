@@ -8,15 +8,38 @@ import re
 from collections.abc import Iterator
 from typing import Any
 
+from stepcast_capture.edited_sources import COMPARISON
+
 SCOPES = (ast.FunctionDef, ast.AsyncFunctionDef, ast.Module)
 ATOMS = (ast.Name, ast.Attribute, ast.Subscript, ast.Call)
+PIECE_MARK = "# stepcast compares piece "
 
 
 class NoPatch(Exception):
     """The source has a form in which the edit cannot be made safely. The message is a clause for the user."""
 
 
-def called_name(node: ast.AST) -> str:
+def parent_of(node: Any) -> Any:
+    return getattr(node, "parent", None)
+
+
+def ancestors(node: Any) -> Iterator[Any]:
+    while node := parent_of(node):
+        yield node
+
+
+def name_of(node: Any) -> str:
+    """Returns "b" for b, a.b, f(b=1) and the string in getattr(a, "b") or state["a.b"], and otherwise ""."""
+    if isinstance(node, ast.Constant):
+        parent = parent_of(node)
+        is_name = called_name(parent) in ("getattr", "setattr", "register_buffer", "get_buffer", "methodcaller") or \
+            isinstance(parent, ast.Subscript) and (getattr(parent.value, "attr", "") in ("_buffers", "__dict__") or
+                                                   "." in str(node.value))
+        return node.value.rpartition(".")[2] if is_name and isinstance(node.value, str) else ""
+    return node.arg or "" if isinstance(node, ast.keyword) else getattr(node, "id", getattr(node, "attr", ""))
+
+
+def called_name(node: Any) -> str:
     """Returns "softmax" for both softmax(x) and F.softmax(x), and "" for a node that is no such call."""
     function = node.func if isinstance(node, ast.Call) else None
     return function.id if isinstance(function, ast.Name) else getattr(function, "attr", "")
@@ -43,7 +66,12 @@ class Source:
         for line in self._lines:
             self._starts.append(self._starts[-1] + len(line))
         self._newline = "\r\n" if self._lines and self._lines[0].endswith(b"\r\n") else "\n"
-        self._parents = {child: node for node in ast.walk(self.tree) for child in ast.iter_child_nodes(node)}
+        for node in ast.walk(self.tree):
+            for child in ast.iter_child_nodes(node):
+                if child._fields or isinstance(child, ast.stmt):  # All trees share the nodes of operators.
+                    vars(child)["parent"] = node
+        self.program: Any = None  # the Program that has this file
+        self.pieces: list[dict[str, Any]] = []
         self._replacements: list[tuple[int, int, str]] = []
 
     def text(self, node: Any) -> str:
@@ -63,13 +91,8 @@ class Source:
         """Like text(), but in parentheses unless a method can be called on it as it is."""
         return self.text(node) if isinstance(node, ATOMS) else f"({self.text(node)})"
 
-    def ancestors(self, node: ast.AST) -> Iterator[Any]:
-        while node in self._parents:
-            node = self._parents[node]
-            yield node
-
     def scope_of(self, node: ast.AST) -> Any:
-        return next(each for each in self.ancestors(node) if isinstance(each, SCOPES))
+        return next(each for each in ancestors(node) if isinstance(each, SCOPES))
 
     def statement_at(self, line: int) -> Any:
         """Returns the innermost statement that contains `line`."""
@@ -80,7 +103,7 @@ class Source:
         return found[-1]
 
     def block_of(self, statement: ast.AST) -> list[Any]:
-        return next(value for _, value in ast.iter_fields(self._parents[statement])
+        return next(value for _, value in ast.iter_fields(parent_of(statement))
                     if isinstance(value, list) and statement in value)
 
     def statements_between(self, first: ast.stmt, last: ast.stmt) -> list[Any]:
@@ -88,8 +111,8 @@ class Source:
         one that contains `last`. Returns [] if `last` comes first."""
         if self.scope_of(first) is not self.scope_of(last):
             raise NoPatch("its lines are in different functions")
-        around_last = [last, *self.ancestors(last)]
-        for begin in (first, *self.ancestors(first)):
+        around_last = [last, *ancestors(last)]
+        for begin in (first, *ancestors(first)):
             block = self.block_of(begin) if isinstance(begin, ast.stmt) else []
             if end := next((each for each in around_last if each in block), None):
                 return block[block.index(begin):block.index(end) + 1]
@@ -148,7 +171,7 @@ class Source:
 
     def define_before(self, statement: Any, lines: list[str]) -> None:
         """Inserts a function at the top level, above the class, function or block that contains `statement`."""
-        self.insert_before([statement, *self.ancestors(statement)][-2], [*lines, "", ""])
+        self.insert_before([statement, *ancestors(statement)][-2], [*lines, "", ""])
 
     def insert_after(self, statement: Any, lines: list[str]) -> None:
         end = self._starts[statement.end_lineno]
@@ -180,7 +203,28 @@ class Source:
             index += 1
         self.insert_after(body[index], [line])
 
-    def edited(self) -> bytes:
+    def compare_with(self, old: str, result: str = "", **facts: Any) -> str:
+        """Returns a line to put before and after the statements that replace the code `old`. The check then computes
+        both, followed by the statement `result` for the new ones. real_numbers.compare() describes the `facts`."""
+        self.pieces.append({"old": old, "new": result, **facts})
+        return f"{PIECE_MARK}{len(self.pieces) - 1}"
+
+    def edited(self, compares: bool = False) -> bytes:
+        """Returns the new contents. With `compares`, the first line of each piece also calls its comparison."""
+        marked = Source(self._replaced())
+        for number, piece in enumerate(self.pieces if compares else ()):
+            marks = [index for index, line in enumerate(marked._lines, 1)
+                     if line.strip() == f"{PIECE_MARK}{number}".encode()]
+            first = min((node for node in ast.walk(marked.tree) if isinstance(node, ast.stmt) and
+                         node.lineno > marks[0]), key=lambda node: node.lineno)
+            new = [ast.unparse(each) for each in marked.block_of(first) if marks[0] < each.lineno < marks[-1]]
+            facts = {**piece, "new": "\n".join([*new, piece["new"]])}
+            call = f"__import__('{COMPARISON}', fromlist=['compare']).compare({facts!a})"
+            start = marked._span(first.test if isinstance(first, ast.If) else first)[0]
+            marked._replace(start, start, f"{call} or " if isinstance(first, ast.If) else f"{call}; ")
+        return re.sub(rf"(?m)^[ \t]*{PIECE_MARK}\d+\r?\n".encode(), b"", marked._replaced())
+
+    def _replaced(self) -> bytes:
         data, limit = self._data, len(self._data)
         # Of two insertions at one position, the earlier one ends up first.
         for begin, end, text in reversed(sorted(self._replacements, key=lambda each: each[:2])):
@@ -204,5 +248,5 @@ class Source:
 
     def _replace(self, begin: int, end: int, text: str) -> None:
         replacement = (begin, end, text.replace("\r\n", "\n").replace("\n", self._newline))
-        if replacement not in self._replacements:
+        if replacement not in self._replacements or PIECE_MARK in text:
             self._replacements.append(replacement)

@@ -5,7 +5,8 @@ import ast
 import re
 from typing import Any
 
-from stepcast_capture.edits.source import NoPatch, Source, names_in, variables_in
+from stepcast_capture.edits.program import enclosing
+from stepcast_capture.edits.source import NoPatch, Source, ancestors, names_in, variables_in
 
 
 def _as_lines(source: Source, code: str, near: ast.stmt) -> list[str]:
@@ -49,7 +50,7 @@ def after_assignment(source: Source, lines: list[int], name: str, code: str) -> 
 def _inputs(source: Source, statements: list[Any]) -> list[str]:
     """Returns the variables of the enclosing functions, or of the script, that `statements` read before they assign
     them."""
-    scopes: list[Any] = [each for each in source.ancestors(statements[0]) if isinstance(each, ast.FunctionDef)]
+    scopes: list[Any] = [each for each in ancestors(statements[0]) if isinstance(each, ast.FunctionDef)]
     scopes = scopes or [source.tree]
     variables = variables_in(scopes, ast.Store) | {
         node.arg if isinstance(node, ast.arg) else getattr(node, "asname", None) or node.name for scope in scopes
@@ -68,6 +69,12 @@ def _inputs(source: Source, statements: list[Any]) -> list[str]:
     return list(dict.fromkeys(inputs))
 
 
+def _always_assigned(statements: list[Any]) -> set[str]:
+    return {name for each in statements for name in (
+        _always_assigned(each.body) & _always_assigned(each.orelse) if isinstance(each, ast.If) else
+        variables_in(getattr(each, "targets", []), ast.Store))}
+
+
 def compile_lines(source: Source, lines: list[int], name: str) -> None:
     """Moves the statements from the first line to the last into a compiled function."""
     statements = source.statements_between(source.statement_at(min(lines)), source.statement_at(max(lines)))
@@ -81,8 +88,14 @@ def compile_lines(source: Source, lines: list[int], name: str) -> None:
         raise NoPatch("its lines also leave the block, or run the backward pass")
     read_elsewhere = {node.id for node in ast.walk(source.scope_of(statements[0]))
                       if isinstance(node, ast.Name) and node not in inside}
-    results = ", ".join(sorted(variables_in(statements, ast.Store) & read_elsewhere))
-    call = f"{source.unused_name(name, source.tree.body[0])}({', '.join(_inputs(source, statements))})"
+    inputs, assigned = _inputs(source, statements), variables_in(statements, ast.Store)
+    kept = assigned & {*read_elsewhere, *inputs}
+    if unsure := sorted(kept - _always_assigned(statements) - set(inputs) |
+                        set(filter(source.program.is_shared, assigned))):
+        raise NoPatch(f"`{unsure[0]}` would not keep its value if these lines became a function")
+    results = ", ".join(sorted(name for name in kept if name in read_elsewhere or
+                               enclosing(statements[0], (ast.For, ast.While))))
+    call = f"{source.unused_name(name, source.tree.body[0])}({', '.join(inputs)})"
     body = source.lines_of(statements) + ([f"return {results}"] if results and not returns else [])
     source.define_before(statements[0], [f"@{source.alias_of('torch')}.compile", f"def {call}:",
                                          *source.indented(body)])

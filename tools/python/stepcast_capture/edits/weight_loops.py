@@ -4,10 +4,14 @@ from __future__ import annotations
 import ast
 from typing import Any
 
-from stepcast_capture.edits.source import NoPatch, Source, called_name, variables_in
+from stepcast_capture.edits.program import is_stored, nodes_in
+from stepcast_capture.edits.source import NoPatch, Source, ancestors, called_name, names_in, variables_in
 
 OPERATORS: dict[type, str] = {ast.Add: "add", ast.Sub: "sub", ast.Mult: "mul", ast.Div: "div"}
 IN_PLACE = ("add_", "sub_", "mul_", "div_", "lerp_", "copy_")
+# The functions that may choose the tensors. Their results do not depend on what earlier iterations have computed.
+SELECTORS = ("zip", "enumerate", "range", "len", "list", "items", "keys", "values", "parameters", "named_parameters",
+             "buffers", "named_buffers", "isinstance", "startswith", "endswith", "dim", "is_floating_point")
 
 
 class WeightLoop:
@@ -15,21 +19,52 @@ class WeightLoop:
         self._source, self._loop, self._torch = source, loop, source.alias_of("torch")
         self._items = source.unused_name("items", loop)
         self._variables = variables_in(loop.target, ast.Store)
+        self._lists: dict[str, str] = {}  # for a loop over zip(a, b): the name of the list of each variable's values
+        self._updated: list[str] = []
+        self._needs_no_grad = False
 
     def lines(self) -> list[str]:
         source, loop = self._source, self._loop
-        body, condition = loop.body, ""
+        body, tests = loop.body, []
         if len(body) == 1 and isinstance(body[0], ast.If) and not body[0].orelse:
-            body, condition = body[0].body, f" if {source.text(body[0].test)}"
-        others = [node for node in ast.walk(source.scope_of(loop)) if getattr(node, "lineno", 0) > loop.end_lineno]
-        # A state dict lists a tied weight twice, and one kernel must not update it twice.
-        if loop.orelse or "state_dict" in source.text(loop.iter) or \
-                self._variables & variables_in(others) - variables_in(others, ast.Store):
+            body, tests = body[0].body, [body[0].test]
+        if loop.orelse or any(self._is_read_later(name) for name in names_in(loop.target, ast.Store)) or any(
+                isinstance(node, ast.Call) and called_name(node) not in SELECTORS
+                for node in nodes_in([loop.iter, *tests])):
             raise NoPatch("its loop does more than update each weight once")
-        target = source.operand(loop.target) if isinstance(loop.target, ast.Name) else ast.unparse(loop.target)
-        calls = [call for statement in body for call in self._statement(statement)]
-        return [f"{self._items} = [{target} for {source.text(loop.target)} in {source.text(loop.iter)}{condition}]",
-                f"if {self._items}:", *source.indented(calls)]
+        target, names = source.text(loop.target), getattr(loop.target, "elts", [])
+        if not tests and called_name(loop.iter) == "zip" and len(names) == len(loop.iter.args) and \
+                all(isinstance(each, ast.Name) for each in names) and \
+                not any(map(self._may_be_endless, loop.iter.args)):
+            self._lists = {each.id: source.unused_name(f"{each.id}_list", loop) for each in names}
+            lists = list(self._lists.values())
+            start = f"{', '.join(lists)} = {', '.join(f'list({source.text(each)})' for each in loop.iter.args)}"
+            self._items, any_items = f"zip({', '.join(lists)})", " and ".join(lists)
+        else:
+            condition, any_items = "".join(f" if {source.operand(each)}" for each in tests), self._items
+            start = f"{self._items} = [{ast.unparse(loop.target)} for {target} in {source.text(loop.iter)}{condition}]"
+        calls = [call for statement in body for call in self._statement(statement, len(body) == 1)]
+        if self._needs_no_grad:
+            calls = [f"with {self._torch}.no_grad():", *source.indented(calls)]
+        mark = source.compare_with(f"for {target} in {self._items}: {'; '.join(map(ast.unparse, body))}",
+                                   updated=self._updated)
+        return [start, mark, f"if {any_items}:", *source.indented(calls), mark]
+
+    def _may_be_endless(self, node: ast.expr) -> bool:
+        return isinstance(node, (ast.Name, ast.Attribute)) and \
+            called_name(self._source.program.only_value(node)) in ("repeat", "cycle", "count")
+
+    def _is_read_later(self, variable: ast.Name) -> bool:
+        """Returns whether the loop's variable is read anywhere but in a loop or a function that has its own."""
+        def binds(node: Any) -> bool:
+            if isinstance(node, ast.FunctionDef):
+                return node is not self._source.scope_of(variable) and any(
+                    variable.id == getattr(each, "id" if is_stored(each) else "arg", "") for each in ast.walk(node))
+            loops = [node] if isinstance(node, ast.For) else getattr(node, "generators", [])
+            return variable.id in variables_in([each.target for each in loops], ast.Store)
+
+        return any(use.id == variable.id and not any(map(binds, ancestors(use)))
+                   for use in names_in(self._source.scope_of(variable)))
 
     def _reject(self, node: ast.AST) -> NoPatch:
         return NoPatch(f"torch._foreach_* has no known equivalent of `{ast.unparse(node).splitlines()[0][:60]}`")
@@ -50,6 +85,10 @@ class WeightLoop:
             if any(isinstance(each, ast.Call) for each in ast.walk(node)):  # It may differ in each iteration.
                 raise self._reject(node)
             return self._source.text(node)
+        name, *others = variables_in(node) & self._variables
+        if self._lists and self._is_item(node) and not others:
+            return self._lists[name] if isinstance(node, ast.Name) else \
+                f"[{self._source.text(node)} for {name} in {self._lists[name]}]"
         if self._is_item(node):
             return f"[{self._source.text(node)} for {self._source.text(self._loop.target)} in {self._items}]"
         if not isinstance(node, ast.BinOp) or type(node.op) not in OPERATORS:
@@ -61,7 +100,7 @@ class WeightLoop:
             left, right = right, left
         return f"{self._torch}._foreach_{OPERATORS[type(node.op)]}({self._value(left)}, {self._value(right)})"
 
-    def _statement(self, statement: Any) -> list[str]:
+    def _statement(self, statement: Any, is_only: bool) -> list[str]:
         """Returns a call for each method of a chain such as average.mul_(decay).add_(weight, alpha=1 - decay)."""
         node: Any = statement.value if isinstance(statement, ast.Expr) else statement
         chain: list[Any] = []
@@ -71,6 +110,9 @@ class WeightLoop:
         if not chain or not self._is_item(node) or not self._varies(node) or \
                 any(each.arg is None or self._varies(each.value) for call in chain for each in call.keywords):
             raise self._reject(statement)
+        if is_only and self._lists and called_name(node) == "detach":
+            node, self._needs_no_grad = node.func.value, True
+        self._updated.append(self._value(node))
         return [f"{self._torch}._foreach_{called_name(call)}(" + ", ".join([
             *map(self._value, (node, *call.args)),
             *(f"{each.arg}={self._value(each.value)}" for each in call.keywords)]) + ")" for call in chain]
@@ -79,7 +121,7 @@ class WeightLoop:
 def use_foreach(source: Source, lines: list[int]) -> None:
     """Replaces those of the innermost loops around `lines` that have a known form, which at least one must have."""
     statements = [source.statement_at(line) for line in lines]
-    loops = {next((each for each in source.ancestors(statement) if isinstance(each, ast.For) and
+    loops = {next((each for each in ancestors(statement) if isinstance(each, ast.For) and
                    source.scope_of(each) is source.scope_of(statement)), None): None for statement in statements}
     failures = [NoPatch("its lines are in no `for` loop")] if None in loops else []
     for loop in filter(None, loops):

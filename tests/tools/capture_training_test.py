@@ -1,0 +1,158 @@
+"""A patch either keeps the losses and the weights of two uneven epochs on two CPU ranks, or is refused."""
+import pathlib
+import re
+import subprocess
+import tempfile
+import unittest
+
+from captures import FOLDER, PYTHON, environment, main
+
+SCRIPT = """\
+import copy, math, random
+import torch
+import torch.nn.functional as F
+from torch import nn
+from torch.nn.parallel import DistributedDataParallel as DDP
+
+class Block(nn.Module):
+    def __init__(self):
+        super().__init__()
+        self.qkv, self.scale = nn.Linear(8, 24), True
+        self.drop = nn.Dropout(0.1)
+        self.register_buffer("past", torch.ones(12, 12).tril())
+
+    def attend(self, q, k, v, keep):
+        w = q @ k.mT
+        w = w.masked_fill(self.past == 0, -1e9)
+        w = self.drop(w.softmax(-1))
+        return w @ v, w
+
+    def forward(self, x, keep):
+        y, weights = self.attend(*self.qkv(x).view(3, 12, 3, 2, 4).permute(2, 0, 3, 1, 4), keep)
+        return x + y.transpose(1, 2).flatten(2)
+
+class Net(nn.Module):
+    def __init__(self):
+        super().__init__()
+        self.blocks = nn.ModuleList([Block(), Block()])
+
+    def forward(self, x, keep):
+        for block in self.blocks:
+            x = block(x, keep)
+        return x
+
+model = Net()
+results, state, seen = [p.detach().clone() for p in model.parameters()], {"n": 0}, 0
+model = DDP(model)
+optimizer = torch.optim.SGD(model.parameters(), lr=0.1, momentum=0.9)
+
+def update():
+    optimizer.step()
+    optimizer.zero_grad()
+
+torch.manual_seed(torch.distributed.get_rank())
+for epoch in range(2):
+    for i in range(5 + 2 * epoch):
+        x, keep = torch.randn(3, 12, 8), torch.arange(12).view(1, 1, 1, 12) < 6 - i
+        out = model(x, keep)
+        loss = out.square().mean()
+        loss.backward()
+        if (i + 1) % 3 == 0:
+            update()
+    for mean, weight in zip(results, model.parameters()):
+        mean.detach().mul_(0.5).add_(weight.data, alpha=0.5)
+"""
+# The starts of the lines that each edit needs.
+LINES = {"no_sync": ("out =", "update()"), "autocast": ("out =", "loss.backward"), "sdpa": ("w = q", "return w"),
+         "foreach": ("mean.",), "shard_optimizer": ("optimizer =",), "fused_sgd": ("optimizer =",),
+         "checkpointing": ("model = DDP",), "fsdp_wrap": ("fully_shard(",), "compile_forward": ("for epoch",),
+         "compile_loss": ("loss = out", "loss = loss")}
+TEST, MASK, END = "if (i + 1) % 3 == 0:", "w = w.masked_fill(self.past == 0, -1e9)", "for mean, weight"
+FSDP = ("model = DDP(model)", "from torch.distributed.fsdp import fully_shard\nfully_shard(model)",
+        "zip(results, model.parameters())", "()")
+INNER = ("        " + TEST + "\n        ", "")
+WINDOW = """class Window(Block):
+    def __init__(self):
+        super().__init__()
+        self.past = self.past.triu(-9)"""
+# The edit, a part of the verdict, and pairs of a text of SCRIPT and its replacement, in which $ stands for that text.
+CASES = [
+    ("no_sync", "same"),
+    ("no_sync", "same", TEST, "state['n'] += 1\nif state['n'] % 3 == 0:"),
+    ("no_sync", "same", TEST, "seen += len(x)\nis_last = seen % 9 == 0\nif is_last:"),
+    ("no_sync", "same", TEST + "\n            ", "if i % 3 != 2:\n    continue\n"),
+    ("no_sync", "same", *INNER),
+    ("no_sync", "end an accumulation early", *INNER, "loss.backward()", "$\nif i == 5: break"),
+    ("no_sync", "unreduced", END, "update()\n$"),
+    ("no_sync", "unreduced", END, "getattr(optimizer, 'step')()\n$"),
+    ("no_sync", "unreduced", END, "model(x, keep).sum().backward()\n$"),
+    ("no_sync", "unreduced", TEST, "nn.utils.clip_grad_norm_(model.parameters(), 0.1)\n$"),
+    ("no_sync", "every microbatch", "loss.backward()", "if i != 5: $"),
+    ("no_sync", "may change the condition", TEST, "count()\nif state['n'] % 3 == 0:",
+     "def update", "def count():\n    state['n'] += 1\n$"),
+    ("no_sync", "buffers", "y, weights", "self.past.mul_(x.abs().mean().item())\n$"),
+    ("sdpa", "same"),
+    ("sdpa", "same", "class Net", WINDOW + "\n$", "Block()]", "Window()]"),
+    ("sdpa", "same", END, "model.module.blocks[0].past.triu_(-2)\n$"),
+    ("sdpa", "not a causal mask", "model = Net()", "$\n[*model.state_dict().values()][3].triu_(-9)"),
+    ("sdpa", "same", "self.past == 0", "~keep"),
+    ("sdpa", "for a mask of zeros", MASK, "w = w + ~keep * -1e9"),
+    ("sdpa", "for a mask of zeros", MASK, "w = w + bias", "w = q", "bias = ~keep * -1e9\n$"),
+    ("sdpa", "different values", MASK, "$.masked_fill(~keep, -1e5)"),
+    ("sdpa", "same", MASK, "if self.scale:\n    w = w / math.sqrt(v.size(-1))\nrows, keys = w.size(-2), w.shape[-1]\n"
+     "b = self.past[keys - rows:keys, :keys]\nw = w * b - 1e10 * (1 - b)\n"
+     "if keep is not None:\n    w = w.masked_fill(~keep, -1e10)", "w.softmax(-1)", "nn.Softmax(dim=-1)(w)"),
+    ("sdpa", "other outputs", "q @ k.mT", "q.matmul(k.mT).to(torch.int32).float()"),
+    ("sdpa", "attention weights", "return x + y", "if weights is not None: y = y * weights.max()\n$"),
+    ("foreach", "same"),
+    ("foreach", "twice", "zip(results, model.parameters())", "zip(results * 2, results * 2)"),
+    ("foreach", "other outputs", "zip(results, model.parameters())", "zip(results, results[2:] + results[:2])"),
+    ("autocast", "same"),
+    ("autocast", "same", "y, weights", "with torch.no_grad(): self.qkv(x)\n$"),
+    ("shard_optimizer", "same", END, "model.state_dict()\nwith torch.no_grad(): model(x, keep)\n$"),
+    ("shard_optimizer", "only a shard", END, "optimizer.state_dict()\n$"),
+    ("shard_optimizer", "equal on all ranks", "SGD(model.parameters()", "SGD([*model.parameters(), torch.ones(1)]"),
+    ("fused_sgd", "same"),
+    ("checkpointing", "same"),
+    ("checkpointing", "random numbers", "return x + y", "y = y * random.random()\n$"),
+    ("checkpointing", "changes state", "return x + y", "self.scale += 1\n$"),
+    ("fsdp_wrap", "same", *FSDP, END, "model.state_dict()\nwith torch.no_grad(): model(x, keep)\n$"),
+    ("fsdp_wrap", "does more with the blocks", *FSDP, "x = block(x, keep)", "$ + block.qkv.bias.sum()"),
+    ("compile_forward", "may copy the model", END, "teacher = copy.deepcopy(model.module)\n$"),
+    ("compile_loss", "same", "loss.backward()", "seen = seen + 0.5\nloss = loss / seen\n$"),
+    ("compile_loss", "would not keep", "loss.backward()", "if epoch == 0: first = 1\nloss = loss / 2\n$\nprint(first)")]
+
+
+def script_of(edit: str, replacements: list[str]) -> str:
+    text = SCRIPT
+    for old, new in zip(replacements[::2], replacements[1::2]):
+        indent = text[:text.index(old)].rpartition("\n")[2]
+        text = text.replace(old, new.replace("\n", f"\n{indent}").replace("$", old), 1)
+    for mark, start in zip("ab", LINES[edit]):
+        text = re.sub(rf"(?m)^ *{re.escape(start)}.*", rf"\g<0>  # {mark}", text, count=1)
+    return f"# edit: {edit}\n{text}"
+
+
+class Training(unittest.TestCase):
+    def test_no_patch_changes_the_training(self) -> None:
+        scripts = {f"{number}_{edit}": (script_of(edit, replacements), expected)
+                   for number, (edit, expected, *replacements) in enumerate(CASES)}
+        # The comparison itself must notice an update that is left unreduced.
+        leftover = script_of("no_sync", [END, "update()\n$"])
+        scripts["planted"] = leftover, "CHANGED: other losses"
+        with tempfile.TemporaryDirectory() as folder:
+            for name, (text, _) in scripts.items():
+                pathlib.Path(folder, f"{name}.py").write_text(text)
+            pathlib.Path(folder, "planted.patched.py").write_text(
+                leftover.replace("out =", "model.require_backward_grad_sync = i % 3 == 2; out ="))
+            done = subprocess.run([PYTHON, "-B", FOLDER / "train_patched.py", *(f"{name}.py" for name in scripts)],
+                                  cwd=folder, env=environment(), capture_output=True, text=True)
+        verdicts = dict(re.findall(r"(?m)^(\w+): (.*)", done.stdout))
+        self.assertEqual(list(verdicts), list(scripts), done.stderr)
+        for name, (_, expected) in scripts.items():
+            with self.subTest(name):
+                self.assertRegex(verdicts[name], f"^(refused: .*)?{expected}")
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,199 @@
+"""What the rest of the program must be like for the edit of each rule to keep its training, and the switches with which
+a script makes such an edit itself."""
+from __future__ import annotations
+
+import ast
+import re
+from collections.abc import Callable, Iterator
+from typing import Any
+
+from stepcast_capture.edits.program import Program, changed_by, enclosing, is_called, is_stored, nodes_in, root_of
+from stepcast_capture.edits.source import NoPatch, Source, ancestors, called_name, name_of, parent_of
+
+ELEMENTWISE_OPTIMIZERS = ("Adam", "AdamW", "SGD", "RMSprop", "Adagrad")
+# The names by which a script turns on the feature of a rule.
+FEATURES = {"compile": ("compile",), "autocast": ("autocast",), "sdpa": ("scaled_dot_product_attention",),
+            "tf32": ("allow_tf32", "set_float32_matmul_precision"), "channels_last": ("channels_last",),
+            "checkpointing": ("gradient_checkpointing_enable", "use_reentrant"), "fused_optimizer": ("fused",),
+            "shard_optimizer": ("ZeroRedundancyOptimizer",)}
+SWITCH = re.compile(r"compil|(^|_)amp|autocast|16|mixed|flash|sdpa|tf32|channels|checkpoint|fused|zero|shard", re.I)
+
+
+def _state_changes(program: Program) -> Iterator[Any]:
+    """Yields the code with which a forward pass changes something that outlives it."""
+    def is_temporary(name: Any) -> bool:
+        values = [getattr(parent_of(use), "value", None) for use in program.uses_of(name)
+                  if is_stored(use) and enclosing(use) is enclosing(name) and
+                  not isinstance(parent_of(use), ast.AugAssign)]
+        return bool(values) and not any(isinstance(each, (ast.Name, ast.Attribute, ast.Subscript)) for each in values)
+
+    yield from (node for node in program.nodes if name_of(node) == "track_running_stats" or
+                is_called(node) and re.search(r"BatchNorm|batch_norm|spectral_norm", name_of(node)))
+    for node in program.forward_code():
+        changed = node.target if isinstance(node, ast.AugAssign) else changed_by(node)
+        if isinstance(node, (ast.Global, ast.Nonlocal)) or changed is not None and root_of(changed) != "ctx" and any(
+                isinstance(each, ast.Name) and each.id == root_of(changed) and each.id not in ("torch", "F") and
+                not is_temporary(each) for each in ast.walk(changed)):
+            yield node
+
+
+def _no_sync(program: Program, statement: Any, arguments: list[str]) -> None:
+    has_buffers = program.mentions("register_buffer", "Buffer")
+    program.forbid((node for node in _state_changes(program) if has_buffers or name_of(node) and not is_stored(node)),
+                   "may update buffers, which DDP does not broadcast under no_sync()")
+
+
+def _checkpointing(program: Program, statement: Any, arguments: list[str]) -> None:
+    program.forbid(_state_changes(program), "changes state, which a recomputed block would do twice")
+    draws = {each.asname or each.name for node in program.nodes if isinstance(node, ast.ImportFrom) and
+             "random" in (node.module or "") for each in node.names}
+    draws |= {name_of(node.targets[0]) for node in program.nodes if isinstance(node, ast.Assign) and
+              called_name(node.value) in ("Random", "RandomState", "default_rng")}
+    program.forbid((node for node in program.forward_code() if name_of(node) in {"random", "generator", *draws} - {""}),
+                   "draws random numbers that a recomputed block would not repeat")
+    read = {node.attr for node in program.forward_code() if isinstance(node, ast.Attribute)}
+    for backward in program.mentions("backward"):
+        loop = enclosing(backward, (ast.For, ast.While, ast.FunctionDef))
+        before = [node for node in nodes_in(loop.body if loop else []) if isinstance(node, ast.expr) and
+                  node.lineno < backward.lineno]
+        program.forbid((node for node in program.reached_from(before, lambda node: isinstance(node, ast.ClassDef))
+                        if isinstance(node, ast.Attribute) and is_stored(node) and node.attr in read or
+                        called_name(node) == "eval" and node in before),
+                       "may change a block between its forward pass and its recomputation")
+
+
+def _compile(program: Program, statement: Any, arguments: list[str]) -> None:
+    scope = enclosing(statement, (ast.FunctionDef, ast.Module))
+    later = program.reached_from(node for node in ast.walk(scope) if getattr(node, "lineno", 0) >= statement.lineno)
+    program.forbid((node for node in later if re.fullmatch(r"register_\w*ward_(pre_)?hook", name_of(node))),
+                   "may add a hook after the compilation, which compiled code ignores")
+    if ".forward = " in arguments[0]:
+        program.forbid((node for node in later if name_of(node) in ("deepcopy", "AveragedModel") and
+                        "state_dict" not in ast.unparse(parent_of(node))),
+                       "may copy the model, and the copy's compiled forward() would run the original")
+
+
+def _models_of(program: Program, node: Any, depth: int = 0) -> set[str]:
+    """Returns the modules whose parameters an optimizer's argument lists, with "" for anything else."""
+    if called_name(node) in ("parameters", "named_parameters") and isinstance(node.func, ast.Attribute):
+        return {ast.unparse(node.func.value).removesuffix(".module")}
+    parts = []
+    if isinstance(node, ast.Name) and not any(isinstance(parent_of(use), ast.Attribute)
+                                              for use in program.uses_of(node)):
+        parts = [program.only_value(node)]
+    elif isinstance(node, (ast.ListComp, ast.GeneratorExp)) and isinstance(node.elt, ast.Name):
+        parts = [each.iter for each in node.generators]
+    elif isinstance(node, ast.Dict):
+        parts = [value for key, value in zip(node.keys, node.values) if getattr(key, "value", "") == "params"]
+    elif isinstance(node, ast.List) or called_name(node) in ("list", "filter"):
+        parts = getattr(node, "elts", getattr(node, "args", [])[-1:])
+    return {model for part in parts if depth < 8 for model in _models_of(program, part, depth + 1)} or {""}
+
+
+def _shard_optimizer(program: Program, statement: Any, arguments: list[str]) -> None:
+    call: Any = statement.value if isinstance(statement, ast.Assign) else None
+    if called_name(call) not in ELEMENTWISE_OPTIMIZERS or program.definitions(called_name(call)) or not call.args or \
+            not name_of(statement.targets[0]):
+        raise NoPatch("its line does not assign one of PyTorch's elementwise optimizers to a variable")
+    wrappers = [parent_of(each) for each in program.mentions("DistributedDataParallel") if is_called(each)]
+    wrapped = {ast.unparse(each) for wrapper in wrappers
+               for each in (*wrapper.args[:1], *getattr(parent_of(wrapper), "targets", ()))}
+    if not _models_of(program, call.args[0]) <= wrapped or program.mentions("process_group"):
+        raise NoPatch("the source does not show that DDP keeps all of the optimizer's weights equal on all ranks")
+    uses = program.uses_of(statement.targets[0])
+    for use in uses:  # The list grows by the parameters that receive the optimizer.
+        parent = parent_of(use)
+        functions = program.definitions(called_name(parent))
+        if len(functions) == 1 and isinstance(functions[0], ast.FunctionDef) and use in parent.args:
+            names = [each.arg for each in functions[0].args.args if each.arg != "self"][parent.args.index(use):]
+            if names:
+                uses += [each for each in ast.walk(functions[0]) if name_of(each) == names[0] and each not in uses]
+                continue
+        if not (is_stored(use) or name_of(parent) in ("step", "zero_grad", "param_groups") or
+                not functions and re.search(r"LR|schedule|^step$|^unscale_$", called_name(parent))):
+            program.forbid([parent], "may need the optimizer's state, of which each rank would have only a shard")
+
+
+def _fsdp_wrap(program: Program, statement: Any, arguments: list[str]) -> None:
+    """A sharded block has its weights only during its own call, which every rank must make."""
+    def only_calls(use: Any) -> bool:
+        loop = parent_of(parent_of(use)) if called_name(parent_of(use)) == "enumerate" else parent_of(use)
+        if isinstance(loop, ast.For):
+            block = name_of(getattr(loop.target, "elts", [loop.target])[-1])
+            return not any(isinstance(node, (ast.If, ast.IfExp, ast.Try)) or name_of(node) == block and
+                           not is_called(node) for node in nodes_in(loop.body)) and not enclosing(loop, ast.If)
+        return is_called(use) and not enclosing(use, (ast.If, ast.IfExp))
+
+    is_flat = arguments[0] != "fully_shard"
+    paths = re.findall(r"\$0([^}]*)", arguments[2]) if is_flat else arguments[1:]
+    lists = [name for path in paths for name in re.findall(r"\.(\w+)", path.removesuffix(".values()"))[-1:]]
+    program.forbid((parent_of(use) for use in program.mentions(*lists) if isinstance(use, ast.Attribute) and
+                    root_of(use) not in ("args", "config") and not is_stored(use) and not only_calls(use) and
+                    name_of(parent_of(use)) != "append" and called_name(parent_of(use)) != "len"),
+                   "does more with the blocks than call each of them")
+    program.forbid((node for node in program.forward_code() if name_of(node) in ("parameters", "named_parameters")),
+                   "reads weights outside the call of their block")
+    if is_flat:
+        program.forbid([*program.mentions("param_init_fn", "grad"),
+                        *(each for each in program.mentions("clip_grad_norm_") if "parameters" in
+                          ast.unparse(parent_of(each)))], "depends on how FSDP groups the weights")
+
+
+def _fused_optimizer(program: Program, statement: Any, arguments: list[str]) -> None:
+    if arguments[0].startswith("SGD"):
+        program.forbid((each for each in program.mentions("requires_grad", "requires_grad_")
+                        if (is_stored(each) or is_called(each)) and "False" not in ast.unparse(parent_of(each))),
+                       "may unfreeze a weight, for which fused SGD would have no momentum")
+
+
+def _channels_last(program: Program, statement: Any, arguments: list[str]) -> None:
+    views = [each for each in program.mentions("view") if {"grad", "weight", "data"} & {*map(name_of, ast.walk(each))}]
+    program.forbid([*views, *program.mentions("as_strided", "parameters_to_vector")], "depends on the memory format")
+
+
+def _sdpa(program: Program, statement: Any, arguments: list[str]) -> None:
+    if "need_weights" in arguments:
+        call = next((node for node in ast.walk(statement) if isinstance(node, ast.Call)), statement)
+        if not program.ignores_result(call, 1):
+            program.forbid([statement], "may use the attention weights, which SDPA does not compute")
+    elif "set_attn_implementation" in arguments[0]:
+        program.forbid(program.mentions("attentions", "head_mask"), "needs the attention weights, which SDPA lacks")
+
+
+CONDITIONS: dict[str, Callable[[Program, Any, list[str]], None]] = {
+    "no_sync": _no_sync, "checkpointing": _checkpointing, "compile": _compile, "shard_optimizer": _shard_optimizer,
+    "fsdp_wrap": _fsdp_wrap, "fused_optimizer": _fused_optimizer, "channels_last": _channels_last, "sdpa": _sdpa}
+
+
+def require(rule: str, source: Source, change: dict[str, Any]) -> None:
+    """Raises NoPatch unless the program meets the conditions for a change of `rule`."""
+    if rule in ("sdpa", "compile", "compile_loss"):
+        source.program.forbid((each for each in source.program.mentions("create_graph")
+                               if ast.unparse(each) == "create_graph=True"), "needs a double backward pass")
+    if rule in CONDITIONS:
+        CONDITIONS[rule](source.program, source.statement_at(change["lines"][0]), change["arguments"])
+
+
+def own_switch(program: Program, rule: str) -> Any:
+    """Returns the variable or attribute with which the script turns on the feature of `rule`, or None."""
+    for use in program.mentions(*FEATURES.get(rule, ())):
+        if rule == "compile" and (not is_called(use) or root_of(use) in ("re", "regex", "compile")):
+            continue
+        tests = [each.value for each in getattr(parent_of(use), "keywords", ()) if each.arg in ("enabled", "fused")]
+        tests += [each.test for each in ancestors(use) if isinstance(each, ast.If) and use in nodes_in(each.body)]
+        if tests and SWITCH.search(name_of(tests[0])):
+            return tests[0]
+    return None
+
+
+def compile_flag(program: Program, switch: Any) -> str:
+    """Returns the name of the command-line flag that sets `switch`, if it does nothing but compile, or else ""."""
+    name = name_of(switch)
+    for use in program.mentions(name):
+        branch = parent_of(use)
+        if not is_called(use) and not (isinstance(branch, ast.If) and not branch.orelse and all(
+                called_name(getattr(each, "value", None)) in ("compile", "print", "info") for each in branch.body)):
+            return ""
+    return next((flag.value[2:] for call in map(parent_of, program.mentions("add_argument"))
+                 if "action='store_true'" in ast.unparse(call) for flag in call.args
+                 if str(getattr(flag, "value", "")).replace("-", "_") == f"__{name}"), "")

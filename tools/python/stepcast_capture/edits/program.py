@@ -1,0 +1,200 @@
+"""All of the user's Python files that a capture has read. A capture runs three steps, so only the source shows what
+later steps, evaluations and checkpoints do. Functions and attributes are matched by name, in any file."""
+from __future__ import annotations
+
+import ast
+import os
+from collections.abc import Callable, Iterable, Iterator
+from typing import Any
+
+from stepcast_capture.edits.source import NoPatch, Source, ancestors, called_name, name_of, names_in, parent_of
+
+MUTATORS = ("append", "appendleft", "extend", "insert", "pop", "popleft", "remove", "clear", "update", "setdefault")
+
+
+def nodes_in(roots: Iterable[ast.AST]) -> list[Any]:
+    return [node for root in roots for node in ast.walk(root)]
+
+
+def enclosing(node: ast.AST, kind: Any = ast.FunctionDef) -> Any:
+    return next((each for each in ancestors(node) if isinstance(each, kind)), None)
+
+
+def is_called(node: ast.AST) -> bool:
+    return getattr(parent_of(node), "func", None) is node
+
+
+def is_stored(node: ast.AST) -> bool:
+    return isinstance(getattr(node, "ctx", None), (ast.Store, ast.Del))
+
+
+def changed_by(node: Any) -> Any:
+    """Returns the expression of the object that `node` changes in place, or None."""
+    if isinstance(node, (ast.Attribute, ast.Subscript)) and is_stored(node):
+        return node
+    if isinstance(node, ast.keyword) and node.arg == "out":
+        return node.value
+    name = called_name(node)
+    if not (name in (*MUTATORS, "setattr", "next") or name.endswith("_") and not name.endswith("__")):
+        return None
+    is_method = isinstance(node.func, ast.Attribute) and name_of(node.func.value) not in ("torch", "init", "utils", "F")
+    return node.func.value if is_method else next(iter(node.args), None)
+
+
+def root_of(node: Any) -> str:
+    """Returns "a" for a.b[0].c()."""
+    while isinstance(node, (ast.Attribute, ast.Subscript, ast.Call)):
+        node = node.func if isinstance(node, ast.Call) else node.value
+    return name_of(node)
+
+
+def runs_implicitly(function: ast.FunctionDef) -> bool:
+    """Returns whether a function runs without its name at the place of the call."""
+    return function.name == "forward" or function.name.startswith("__") and not function.name.endswith("init__")
+
+
+class Program:
+    def __init__(self, sources: dict[str, Source]) -> None:
+        self._files = {source.tree: os.path.basename(file) for file, source in sources.items()}
+        self.nodes = nodes_in(self._files)
+        self._shared = {name for node in self.nodes if isinstance(node, (ast.Global, ast.Nonlocal))
+                        for name in node.names}
+        self._mentions: dict[str, list[Any]] = {}
+        self._definitions: dict[str, list[Any]] = {}
+        for node in self.nodes:
+            self._mentions.setdefault(name_of(node), []).append(node)
+            if isinstance(node, (ast.FunctionDef, ast.ClassDef)):
+                self._definitions.setdefault(node.name, []).append(node)
+        for node in self.nodes:
+            if isinstance(node, ast.alias) and node.asname and node.asname != node.name:
+                self._mentions.setdefault(node.name, []).extend(self.mentions(node.asname))
+                self._definitions.setdefault(node.asname, []).extend(self.definitions(node.name))
+
+    def mentions(self, *names: str) -> list[Any]:
+        return [node for name in names for node in self._mentions.get(name, ())]
+
+    def definitions(self, name: str) -> list[Any]:
+        return self._definitions.get(name, [])
+
+    def quoted(self, node: Any) -> str:
+        text = ast.unparse(node).splitlines()[0][:60]
+        return f"`{text}` in {self._files[enclosing(node, ast.Module)]}"
+
+    def forbid(self, nodes: Iterable[Any], clause: str) -> None:
+        """Raises NoPatch if there are any `nodes`. `clause` continues a sentence that starts with the first one."""
+        for node in nodes:
+            raise NoPatch(f"{self.quoted(node)} {clause}")
+
+    def reached_from(self, roots: Iterable[Any], skips: Callable[[Any], bool] = lambda node: False) -> list[Any]:
+        """Returns the nodes of `roots` and of every function that they name, directly or not."""
+        found: dict[Any, None] = {}
+        open_nodes = list(roots)
+        while open_nodes:
+            if (node := open_nodes.pop()) in found or skips(node):
+                continue
+            found[node] = None
+            open_nodes += [each for each in ast.iter_child_nodes(node) if not isinstance(each, ast.FunctionDef) or
+                           each.name.endswith("init__") or runs_implicitly(each)]
+            open_nodes += [] if is_stored(node) else self.definitions(name_of(node))
+        return list(found)
+
+    def forward_code(self) -> list[Any]:
+        """Returns the nodes that a call of any module may run."""
+        hooks = [parent_of(each) for each in self.mentions("register_forward_hook", "register_forward_pre_hook")]
+        return self.reached_from([*self.definitions("forward"), *hooks], lambda node: isinstance(node, ast.ClassDef))
+
+    def family_of(self, owner: ast.ClassDef) -> set[str]:
+        """Returns the names of the user's classes that inheritance connects with `owner`."""
+        groups = [{node.name, *filter(self.definitions, map(name_of, node.bases))} for node in self.nodes
+                  if isinstance(node, ast.ClassDef)]
+        family = {owner.name}
+        while more := {name for group in groups if group & family for name in group} - family:
+            family |= more
+        return family
+
+    def uses_of(self, node: Any) -> list[Any]:
+        """Returns all places that may name the same variable or attribute as `node`."""
+        name = name_of(node)
+        if isinstance(node, ast.Name):
+            for scope in (each for each in ancestors(node) if isinstance(each, ast.FunctionDef)):
+                own = [each for each in ast.walk(scope) if isinstance(each, ast.Name) and each.id == name or
+                       isinstance(each, ast.arg) and each.arg == name]
+                if any(isinstance(each, ast.arg) or is_stored(each) for each in own) and not self.is_shared(name):
+                    return own
+            return [each for each in self.mentions(name) if not isinstance(each, ast.keyword)]
+        owner = enclosing(node, ast.ClassDef) if name_of(node.value) == "self" else None
+        family = self.family_of(owner) if owner else None
+        return [each for each in self.mentions(name) if not isinstance(each, (ast.Name, ast.keyword)) and
+                not (family and self._is_of_other_class(each, family))]
+
+    def is_shared(self, name: str) -> bool:
+        """Returns whether some function declares a variable of this name as global or nonlocal."""
+        return name in self._shared
+
+    def _is_of_other_class(self, use: Any, family: set[str]) -> bool:
+        attribute = use if isinstance(use, ast.Attribute) else getattr(parent_of(use), "func", None)
+        holder = ast.unparse(attribute.value) if isinstance(attribute, ast.Attribute) else ""
+        if holder == "self" and (owner := enclosing(use, ast.ClassDef)):
+            return owner.name not in family
+        for branch in (each for each in ancestors(use) if isinstance(each, ast.If)):
+            test: Any = branch.test
+            test = test.values[0] if isinstance(getattr(test, "op", None), ast.And) else test
+            if called_name(test) == "isinstance" and ast.unparse(test.args[0]) == holder and \
+                    use not in nodes_in(branch.orelse):
+                return not {*family, "Module"} & set(map(name_of, ast.walk(test.args[1])))
+        return False
+
+    def only_value(self, node: Any) -> Any:
+        """Returns the expression that is assigned to a variable or an attribute, or None unless there is just one."""
+        values = []
+        for use in self.uses_of(node):
+            parent = parent_of(use)
+            if called_name(parent) == "register_buffer" and parent.args[:1] == [use] and len(parent.args) > 1:
+                values.append(parent.args[1])
+            elif is_stored(use) or isinstance(use, (ast.arg, ast.Constant)):
+                values.append(parent.value if isinstance(parent, ast.Assign) and len(parent.targets) == 1 else None)
+        return values[0] if len(values) == 1 else None
+
+    def calls_of(self, function: ast.FunctionDef) -> Iterator[Any]:
+        """Yields the calls that may run `function`. If it or its module is passed on or kept in a container, those
+        include every call of a variable or of an element."""
+        holders = self.mentions(function.name)
+        if function.name == "forward" and (owner := enclosing(function, ast.ClassDef)):
+            for kind in self.mentions(*self.family_of(owner)):
+                targets = getattr(parent_of(parent_of(kind)), "targets", [None])
+                if is_called(kind) and isinstance(targets[0], (ast.Name, ast.Attribute)):
+                    holders += self.uses_of(targets[0])
+                elif called_name(parent_of(kind)) not in ("super", "isinstance"):
+                    holders.append(parent_of(kind))
+        yield from (parent_of(each) for each in holders if is_called(each))
+        if not all(is_called(each) or is_stored(each) or isinstance(parent_of(each), ast.Attribute) and
+                   not isinstance(each, ast.Call) for each in holders):
+            for call in (node for node in self.nodes if isinstance(node, ast.Call)):
+                scope = enclosing(call, (ast.FunctionDef, ast.Module))
+                if isinstance(call.func, ast.Subscript) or isinstance(call.func, ast.Name) and any(
+                        is_stored(each) and enclosing(each, (ast.FunctionDef, ast.Module)) is scope
+                        for each in self.mentions(call.func.id)):
+                    yield call
+
+    def ignores_result(self, call: Any, index: int) -> bool:
+        """Returns whether nothing reads the element `index` of the tuple that `call` returns."""
+        parent = parent_of(call)
+        if isinstance(parent, ast.Subscript):
+            return isinstance(parent.slice, ast.Constant) and parent.slice.value != index
+        targets = getattr(parent.targets[0], "elts", []) if isinstance(parent, ast.Assign) else []
+        return index < len(targets) and all(isinstance(each, ast.Name) for each in targets) and all(
+            is_stored(use) or self._never_runs(use) for use in self.uses_of(targets[index]))
+
+    def _never_runs(self, node: ast.AST) -> bool:
+        """Returns whether `node` is under `if flag:`, for a parameter that is off by default and is never passed."""
+        branch, function = enclosing(node, ast.If), enclosing(node)
+        if not branch or not function or node not in names_in(branch.body) or not isinstance(branch.test, ast.Name):
+            return False
+        flag, names = branch.test.id, [each.arg for each in function.args.args if each.arg != "self"]
+        default = dict(zip(reversed(names), reversed(function.args.defaults))).get(flag)
+        return isinstance(default, ast.Constant) and not default.value and \
+            self.mentions(flag) == [branch.test] and not any(
+                isinstance(each, ast.Constant) and each.value == flag for each in self.nodes) and all(
+                len(call.args) <= names.index(flag) for call in self.calls_of(function)
+                if enclosing(call, ast.Module) is enclosing(node, ast.Module) or
+                any(isinstance(each, ast.Constant) for each in call.args))
