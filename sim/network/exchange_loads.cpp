@@ -224,13 +224,16 @@ bool has_pxn(const Fabric& fabric, std::uint32_t gpu) {
 }
 
 void drop_relays(const Fabric& fabric, std::vector<LinkId>& path) {
-  std::size_t kept = 0, repeats = 0;
+  std::size_t kept = 0, repeats = 0, stripes = 1;
   for (const LinkId link : path) {
+    const Link& hop = fabric.links()[link];
+    if (hop.kind == LinkKind::kNicUp) stripes = hop.parts;
     repeats = kept > 0 && path[kept - 1] == link ? repeats + 1 : 0;
-    if (repeats == 0 || repeats < fabric.links()[link].parts) path[kept++] = link;
+    if (hop.kind <= LinkKind::kNicDown || repeats * stripes < hop.parts) path[kept++] = link;
   }
   path.resize(kept);
 }
+
 std::vector<std::span<const std::uint32_t>> relay_sets(const Fabric& fabric,
                                                        std::span<const std::uint32_t> members) {
   const std::int64_t node = fabric.node_of(members.front()), first = fabric.first_gpu_of(node);

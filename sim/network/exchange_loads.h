@@ -15,9 +15,10 @@ namespace stepcast {
 bool has_pxn(const Fabric& fabric, std::uint32_t gpu);
 
 /// Removes from `path` the load of relays inside a dragonfly's group, which is every repetition of
-/// a link beyond its Link::parts. An all-to-all fills the direct cables between its routers
-/// instead.
+/// a link beyond one stripe's Link::parts. An all-to-all fills the direct cables between its
+/// routers instead.
 void drop_relays(const Fabric& fabric, std::vector<LinkId>& path);
+
 /// Splits a group's ascending GPUs of one node into the sets that relay each other's messages: one
 /// set per host with PXN, and one per GPU without it.
 std::vector<std::span<const std::uint32_t>> relay_sets(const Fabric& fabric,

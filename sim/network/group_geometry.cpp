@@ -347,7 +347,6 @@ void GroupGeometry::route(const Fabric& fabric, int channel, std::uint32_t from,
   for (int i = on_rail_of_receiver ? detours_left_out_of_exchange_ : detours_left_out_; i > 0; --i)
     by = by->fewer_detours();
   route_over(*by, channel, from, to, on_rail_of_receiver, path);
-  if (on_rail_of_receiver) drop_relays(fabric, path);
 }
 
 void GroupGeometry::route_over(const Fabric& fabric, int channel, std::uint32_t from,
@@ -370,6 +369,7 @@ void GroupGeometry::route_over(const Fabric& fabric, int channel, std::uint32_t 
   fabric.route(from, out, path);
   fabric.route(out, in, path);
   fabric.route(in, to, path);
+  if (on_rail_of_receiver) drop_relays(fabric, path);
 }
 
 void GroupGeometry::load_rings(const Fabric& fabric) {

@@ -106,6 +106,7 @@ class GroupGeometry {
     copy.inter_bandwidth_ = copy.trees_.inter_bandwidth = copy.exchange_.inter_bandwidth = inter;
     copy.ring_latency_ = copy.tree_latency_ = copy.exchange_.latency = Seconds(0);
     copy.longest_ring_hop_ = copy.longest_tree_hop_ = copy.exchange_.mean_latency = Seconds(0);
+    copy.pat_slowdown_ = 1;
     return copy;
   }
 

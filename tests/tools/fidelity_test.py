@@ -44,8 +44,8 @@ def predict(scenario: Json, *flags: str) -> Json:
 
 def random_node(draws: random.Random, kind: str, gpus: int) -> Json:
     node: Json = {"intra": kind, "gpus": gpus, "intra_bandwidth": "450 GB/s" if kind == "nvswitch" else "50 GB/s",
-                  "nics": gpus // draws.choice([1, 2, 4]), "nic_bandwidth": f"{draws.choice([100, 200, 400])} Gb/s",
-                  "host_power": "2000 W"}
+                  "nics": gpus * draws.choice([1, 1, 2, 2, 4, 4, 6, 8]) // 4,
+                  "nic_bandwidth": f"{draws.choice([100, 200, 400])} Gb/s", "host_power": "2000 W"}
     if kind == "mesh":  # a hypercube
         node["mesh"] = [{"a": a, "b": b} for a, b in itertools.combinations(range(gpus), 2) if a ^ b in (1, 2, 4)]
     if kind == "pcie":
@@ -110,7 +110,9 @@ def random_job(draws: random.Random, gpus: int) -> Json:
 def random_scenario(seed: int) -> Json:
     draws = random.Random(seed)
     gpus = draws.choice([8, 16, 16, 16, 32, 32, 32, 64, 64, 128])
-    node = random_node(draws, NODES[seed % len(NODES)], min(gpus // 2, draws.choice([4, 8])))
+    intra = NODES[seed % len(NODES)]
+    is_rack = intra == "nvswitch" and gpus >= 64 and draws.random() < 0.7  # of 8 trays
+    node = random_node(draws, intra, 32 if is_rack else min(gpus // 2, draws.choice([4, 8])))
     nodes, kind = gpus // node["gpus"], FABRICS[seed % len(FABRICS)]
     if (node["intra"], kind) == ("pcie", "rail_only"):
         node["nics"] = 1  # GPUs on PCIe cannot change rails.
@@ -124,6 +126,8 @@ def random_scenario(seed: int) -> Json:
                             "latency": draws.choice(["50 us", "500 us", "5 ms"])}]
     else:
         topology["fabric"] = random_fabric(draws, kind, nodes, node["nics"])
+    if is_rack and kind == "rail_only":
+        topology["fabric"]["rails"] = node["nics"] // 8  # Each tray must reach all rails.
     scenario = {**random_job(draws, gpus), "topology": topology}
     if draws.random() < 0.3:
         scenario["placement"] = {"nodes": draws.sample(range(nodes), nodes)}
@@ -152,6 +156,7 @@ class Fidelity(unittest.TestCase):
     def test_large_collectives_agree_on_an_idle_network(self) -> None:
         for flags in ("--algorithm ring", "--algorithm tree --per-node 4 --gpus 8", "--algorithm nvls --gpus 8",
                       "--algorithm nvlstree", "--op all_to_all", "--op sendrecv", "--op broadcast",
+                      "--op reduce_scatter --algorithm pat --per-node 1 --gpus 6",
                       "--op all_gather --concurrent %8 --set topology.node.nics=4"):
             command = f"collective dgx-h100 --min 1G --max 1G {flags}" + ("" if "--gpus" in flags else " --gpus 16")
             fluid, message = (answer(*command.split(), *more)["results"][0]["time_us"] for more in ((), MESSAGE))

@@ -111,8 +111,10 @@ class ChunkPlanner {
       plan_rings();
     else if (algorithm_ == Algorithm::kPairwise)
       plan_all_to_all();
+    else if (algorithm_ == Algorithm::kPat)
+      plan_pat();
     else if (const ScheduleLoads* const loads = group_.schedule(kind_, algorithm_))
-      plan_schedule(*loads);
+      plan_schedule(schedule_of(*loads), 1);
     else
       plan_trees();
     return std::move(plan_);
@@ -303,9 +305,20 @@ class ChunkPlanner {
     }
   }
 
-  void plan_schedule(const ScheduleLoads& loads) {
+  void plan_pat() {
     require_few_ranks();
-    const CollectiveSchedule schedule = schedule_of(loads);
+    const auto ranks = static_cast<std::uint32_t>(group_.num_ranks());
+    const CollectiveSchedule schedule =
+        kind_ == CollectiveKind::kAllGather ? pat_all_gather(ranks) : pat_reduce_scatter(ranks);
+    plan_schedule(schedule, kPatShareOfRing);
+    const double sent = bytes_ * (ranks - 1) / ranks;
+    const CollectiveTiming timing = software(sent, sent);
+    const double waits = num_steps(schedule) * plan_.connections.front().hop;
+    plan_.latency = std::max(timing.first, timing.total() - timing.transfer - waits);
+  }
+
+  /// Each transfer reaches at most `share` of a ring's bandwidth.
+  void plan_schedule(const CollectiveSchedule& schedule, double share) {
     connect(kChannelsOfRail,
             [&](ConnectionBuilder& to) { to.add_schedule(group_, schedule, size_); });
     const ProtocolCosts& costs = profile_.protocols[static_cast<std::size_t>(protocol_)];
@@ -316,7 +329,8 @@ class ChunkPlanner {
       const LinkTimes alone(platform_, {&connection, 1});
       const double seconds = std::max(alone.intra() / profile_.intra_efficiency,
                                       alone.inter() / inter_efficiency_of(group_, profile_));
-      if (seconds > 0) connection.rate_bound = costs.ring_efficiency * connection.bytes / seconds;
+      if (seconds > 0)
+        connection.rate_bound = share * costs.ring_efficiency * connection.bytes / seconds;
     }
   }
 

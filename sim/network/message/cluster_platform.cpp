@@ -28,9 +28,8 @@ ClusterPlatform::ClusterPlatform(const Fabric& fabric, std::optional<std::uint64
 
 std::vector<CableRoute> ClusterPlatform::routes(std::span<const LinkId> path, std::uint32_t to,
                                                 int channels, std::uint64_t port) const {
-  std::int64_t flows = 1, planes = 1, nic = 0;
+  std::int64_t flows = 1, planes = 1;
   for (const LinkId link : path) {
-    if (links_[link].kind == LinkKind::kNicUp) nic = link;
     if (!is_split(link)) continue;
     const HashedCables& hashed = *fabric_.hashed_cables(link);
     flows =
@@ -42,10 +41,13 @@ std::vector<CableRoute> ClusterPlatform::routes(std::span<const LinkId> path, st
   std::vector<CableRoute> routes;
   for (std::int64_t flow = 0; flow < flows; ++flow) {
     // The hash selects the same relative position among the cables at every level. A flow thus
-    // leaves the spine that it has entered. Another site has its own hash.
-    std::uint64_t hash = ecmp_hash({nic, flow}, {to, static_cast<std::int64_t>(port)}, seed_);
+    // leaves the spine that it has entered. Each site, and each NIC of a striped transfer, has its
+    // own hash.
+    std::uint64_t hash = 0;
     CableRoute route{{path.begin(), path.end()}, 1 / static_cast<double>(flows)};
     for (LinkId& link : route.links) {
+      if (links_[link].kind == LinkKind::kNicUp)
+        hash = ecmp_hash({link, flow}, {to, static_cast<std::int64_t>(port)}, seed_);
       if (links_[link].kind == LinkKind::kWan) hash = scattered(hash);
       if (!is_split(link)) continue;
       const Plane& plane = planes_[link][static_cast<std::size_t>(flow) % planes_[link].size()];
