@@ -40,7 +40,10 @@ std::uint64_t colour_of(Channel channel, const GroupGeometry& geometry) {
        << static_cast<std::uint64_t>(geometry.all_to_all_peers_at_once())
        << geometry.all_to_all_intra_bandwidth() << geometry.all_to_all_inter_bandwidth()
        << geometry.ring_latency().value() << geometry.tree_latency().value()
-       << geometry.pair_latency().value();
+       << geometry.pair_latency().value() << geometry.longest_ring_hop().value()
+       << geometry.longest_tree_hop().value() << geometry.mean_pair_latency().value()
+       << geometry.pat_slowdown() << std::uint64_t{geometry.enables_ll128()}
+       << std::uint64_t{geometry.has_switch()};
   for (const ScheduleLoads& loads : geometry.schedules())
     for (const ScheduleStep& step : loads.steps)
       hash << step.intra << step.inter << step.latency.value();

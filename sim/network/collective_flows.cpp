@@ -125,8 +125,10 @@ FlowPlan make_plan(const GroupGeometry& group, const NetworkProfile& profile, Co
   const double rate = idle_rate(group, profile, kind, choice.algorithm);
   const CalibratedFigure calibrated = figure_of(group, profile, kind, size, choice.algorithm);
   plan.grade = calibrated.grade;
-  plan.latency = plan.latency * std::min(1.0, calibrated.factor);
-  const double total = choice.timing.total() * calibrated.factor;
+  plan.latency =
+      plan.latency * std::min(1.0, calibrated.factor) + Seconds(choice.timing.exposed_flight);
+  const double total =
+      (choice.timing.total() - choice.timing.flight) * calibrated.factor + choice.timing.flight;
   const double hashed_rate =
       idle_rate(group, profile, kind, choice.algorithm, choice.slowdown.together);
   const double rest = std::max(total - plan.latency.value(), bytes / hashed_rate);
@@ -283,9 +285,10 @@ FlowPlan plan_p2p(const PairGeometry& pair, const NetworkProfile& profile, Bytes
   }
   double rate = pair.bandwidth() * std::min(efficiency, capacity / slowdown.together);
   if (!pair.same_node() && pair.latency() > Seconds(0)) {
-    const int known = channels.per_far_peer;
-    rate = std::min(rate, (known > 0 ? known : channels_of_nic(pair.bandwidth())) *
-                              message_channel_rate(profile, pair.latency()));
+    const int count = channels.per_far_peer > 0 ? channels.per_far_peer : pair.nic_channels();
+    const double windows = last_window_time(
+        plan.bytes / count, message_channel_rate(profile, pair.latency()), pair.latency());
+    if (windows > 0) rate = std::min(rate, plan.bytes / windows);
   }
   if (rate < pair.bandwidth() * capacity) plan.rate_bound = rate;
   Seconds transfer(plan.bytes / rate);

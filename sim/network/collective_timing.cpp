@@ -157,8 +157,6 @@ CollectiveTiming ring_timing(const GroupGeometry& group, const NetworkProfile& p
         group.num_nodes() == 2 ? profile.ll_limit_two_nodes : profile.ll_limit_many_nodes;
     if (limit.value() > 0) bandwidth = std::min(bandwidth, limit.value());
   }
-  bandwidth = std::min(bandwidth, ring_channels(group) *
-                                      connection_rate(profile, protocol, group.longest_ring_hop()));
   const double chunk = ring_shape(kind).whole_buffer ? size : size / group.num_ranks();
   const auto [intra, inter] = ring_hops(group, profile, protocol, chunk);
   const bool chain = ring_shape(kind).whole_buffer;
@@ -214,14 +212,12 @@ CollectiveTiming tree_timing(const GroupGeometry& group, const NetworkProfile& p
   const double levels = doublings(nodes);
   const auto [intra, inter] = tree_hops(profile, protocol, size);
   const double hops = 2 * (group.ranks_per_node() - 1 + levels);
-  return {
-      .first = costs.base.value() + 2 * ((group.ranks_per_node() - 1) * intra + levels * inter) +
-               hops * profile.ll_tree_share * channel_time(profile, protocol, size),
-      .transfer = size / std::min(protocol_efficiency(profile, protocol, costs.tree_efficiency) *
-                                      tree_bandwidth(group, profile, slowdown),
-                                  ring_channels(group) *
-                                      connection_rate(profile, protocol, group.longest_tree_hop())),
-      .fill = protocol == Protocol::kSimple ? profile.tree_fill : profile.tree_ll_fill};
+  return {.first = costs.base.value() +
+                   2 * ((group.ranks_per_node() - 1) * intra + levels * inter) +
+                   hops * profile.ll_tree_share * channel_time(profile, protocol, size),
+          .transfer = size / (protocol_efficiency(profile, protocol, costs.tree_efficiency) *
+                              tree_bandwidth(group, profile, slowdown)),
+          .fill = protocol == Protocol::kSimple ? profile.tree_fill : profile.tree_ll_fill};
 }
 
 /// The profile describes one generation. Older GPUs in the group disable NVLS as they do LL128.
@@ -237,9 +233,8 @@ CollectiveTiming nvls_timing(const GroupGeometry& group, const NetworkProfile& p
   const int nodes = group.num_nodes();
   const double passes = nodes > 2 ? 2.0 : 1.0;
   const double intra = profile.nvls_efficiency * group.intra_bandwidth() / passes;
-  const double inter = std::min(
-      profile.nvls_inter_efficiency * tree_bandwidth_of(group, profile, slowdown).inter,
-      ring_channels(group) * connection_rate(profile, Protocol::kSimple, group.longest_tree_hop()));
+  const double inter =
+      profile.nvls_inter_efficiency * tree_bandwidth_of(group, profile, slowdown).inter;
   const double hop = inter_hop(profile, profile.nvls_hop_inter, Protocol::kSimple, size);
   return {.first = profile.nvls_latency.value() + 2 * doublings(nodes) * hop,
           .transfer = size / coupled(intra, inter, profile.coupling),
@@ -264,14 +259,6 @@ CollectiveTiming sharp_timing(const GroupGeometry& group, const NetworkProfile& 
           .fill = profile.nvls_fill};
 }
 
-/// What a rank sends per second to far peers, of which it serves some at a time.
-double far_exchange_rate(const GroupGeometry& group, const NetworkProfile& profile) {
-  const double rate = message_channel_rate(profile, group.mean_pair_latency());
-  if (std::isinf(rate)) return rate;
-  const int channels = channels_of_nic(group.inter_bandwidth() / group.num_rails());
-  return std::min<double>(kPeersPerBatch, peers_of(group).far) * channels * rate;
-}
-
 /// Pairwise exchange: the parts inside and between nodes overlap.
 CollectiveTiming all_to_all_timing(const GroupGeometry& group, const NetworkProfile& profile,
                                    double size, double slowdown) {
@@ -281,8 +268,7 @@ CollectiveTiming all_to_all_timing(const GroupGeometry& group, const NetworkProf
   const double intra = profile.intra_efficiency * profile.all_to_all_intra_efficiency *
                        group.all_to_all_intra_bandwidth();
   const double inter =
-      std::min(profile.all_to_all_inter_efficiency * group.all_to_all_inter_bandwidth() / slowdown,
-               far_exchange_rate(group, profile));
+      profile.all_to_all_inter_efficiency * group.all_to_all_inter_bandwidth() / slowdown;
   const double near = profile.all_to_all_peer_intra.value() * profile.intra_latency_factor;
   const double far = profile.all_to_all_peer_inter.value();
   const double once = peers.far > 0 ? profile.all_to_all_latency_inter.value() : 0.0;
@@ -405,14 +391,45 @@ CollectiveTiming timing_without_flight(const GroupGeometry& group, const Network
   return all_to_all_timing(group, profile, size, slowdown);
 }
 
-/// What the latencies of links add (WANs, long cables). Behind shared bytes it hides as the hops
-/// do.
-double flight_time(const GroupGeometry& group, CollectiveKind kind, Algorithm algorithm) {
-  if (algorithm == Algorithm::kPairwise) return group.pair_latency().value();
-  if (algorithm == Algorithm::kRing)
-    return ring_shape(kind).steps_per_rank * group.ring_latency().value();
-  if (algorithm == Algorithm::kPat) return pat_rounds(group) * group.longest_ring_hop().value();
-  return 2 * group.tree_latency().value();
+/// Returns when the last window of an all-to-all leaves. A rank has buffers for one batch of peers.
+double exchange_window_time(const GroupGeometry& group, const NetworkProfile& profile,
+                            double size) {
+  if (group.num_nodes() == 1) return 0;
+  const int known = nccl_channels(group, profile.generation).per_far_peer;
+  const int channels =
+      known > 0 ? known : channels_of_nic(group.inter_bandwidth() / group.num_rails());
+  const double bytes = size / group.num_ranks() / channels;
+  const Seconds farthest = group.pair_latency();
+  const double rate = std::min(message_channel_rate(profile, farthest),
+                               message_channel_rate(profile, group.mean_pair_latency()) *
+                                   kPeersPerBatch / peers_of(group).far);
+  return last_window_time(bytes, rate, farthest);
+}
+
+/// Adds the latencies of links (WANs, long cables), and the floor that the windows set. All ranks
+/// of a closed ring send at once, so only its last hop cannot overlap with other bytes.
+void add_long_links(const GroupGeometry& group, const NetworkProfile& profile, CollectiveKind kind,
+                    double size, Algorithm algorithm, Protocol protocol, CollectiveTiming& timing) {
+  const auto window_time = [&](double bytes, Seconds hop) {
+    return last_window_time(bytes / ring_channels(group), connection_rate(profile, protocol, hop),
+                            hop);
+  };
+  double windows = 0;
+  if (algorithm == Algorithm::kPairwise) {
+    timing.exposed_flight = timing.flight = group.pair_latency().value();
+    windows = exchange_window_time(group, profile, size);
+  } else if (algorithm == Algorithm::kRing || algorithm == Algorithm::kPat) {
+    const Seconds hop = group.longest_ring_hop();
+    timing.flight = algorithm == Algorithm::kPat
+                        ? pat_rounds(group) * hop.value()
+                        : ring_shape(kind).steps_per_rank * group.ring_latency().value();
+    timing.exposed_flight = ring_shape(kind).whole_buffer ? timing.flight : hop.value();
+    windows = window_time(ring_bytes(group, kind, size), hop);
+  } else {
+    timing.exposed_flight = timing.flight = 2 * group.tree_latency().value();
+    if (algorithm != Algorithm::kSharp) windows = window_time(size, group.longest_tree_hop());
+  }
+  timing.least = timing.first + windows + timing.exposed_flight;
 }
 
 CollectiveTiming slowed_timing(const GroupGeometry& group, const NetworkProfile& profile,
@@ -422,7 +439,8 @@ CollectiveTiming slowed_timing(const GroupGeometry& group, const NetworkProfile&
     return schedule_timing(group, profile, *group.schedule(kind, algorithm), size, slowdown);
   CollectiveTiming timing =
       timing_without_flight(group, profile, kind, size, algorithm, protocol, slowdown);
-  timing.hops += flight_time(group, kind, algorithm);
+  if (group.ring_latency() + group.tree_latency() + group.pair_latency() > Seconds(0))
+    add_long_links(group, profile, kind, size, algorithm, protocol, timing);
   return timing;
 }
 
@@ -435,9 +453,10 @@ CollectiveTiming timing_of(const GroupGeometry& group, const NetworkProfile& pro
       slowed_timing(group, profile, kind, size, algorithm, protocol, slowdown.alone);
   // The hops hide behind the bytes of other groups, as they do on any shared link.
   if (slowdown.together > slowdown.alone)
-    timing.least =
-        timing.first +
-        slowed_timing(group, profile, kind, size, algorithm, protocol, slowdown.together).transfer;
+    timing.least = std::max(timing.least, timing.first + timing.exposed_flight +
+                                              slowed_timing(group, profile, kind, size, algorithm,
+                                                            protocol, slowdown.together)
+                                                  .transfer);
   return timing;
 }
 

@@ -14,7 +14,7 @@
 namespace stepcast {
 
 /// A candidate, in seconds. With L = first + hops, X = transfer:
-///   t = sqrt((L + X)^2 + step_fill L X) + fill sqrt(L X)
+///   t = sqrt((L + X)^2 + step_fill L X) + fill sqrt(L X) + flight
 /// The first term is a chain of equal steps, which at worst costs X + step_fill / 2 L more than
 /// L + X; the second one a pipeline whose chunks the library shrinks with the data, so that filling
 /// it grows as the root.
@@ -23,11 +23,14 @@ struct CollectiveTiming {
   double hops = 0;      ///< latency that hides behind the bytes when links are shared
   double transfer = 0;  ///< bytes over bandwidth on an idle network
   double step_fill = 0, fill = 0;
-  double least = 0;  ///< a floor of the total, from collisions with the flows of other groups
+  double flight = 0;  ///< the latency of links, which does not depend on the size of the chunks
+  double exposed_flight = 0;  ///< the part of `flight` that no other bytes can hide
+  double least = 0;  ///< a floor of the total, from windows and from collisions with other groups
   double total() const {
     const double latency = first + hops, sum = latency + transfer;
     const double both = latency * transfer;
-    return std::max(least, std::sqrt(sum * sum + step_fill * both) + fill * std::sqrt(both));
+    return std::max(least,
+                    std::sqrt(sum * sum + step_fill * both) + fill * std::sqrt(both) + flight);
   }
 };
 

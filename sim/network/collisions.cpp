@@ -11,9 +11,9 @@ namespace {
 /// NCCL builds one ring per NIC and then duplicates every ring, so each NIC carries two ring
 /// channels (nccl_channels.h).
 constexpr int kRingChannelsPerNic = 2;
-/// The maximum number of peers of a node in a double binary tree: one parent in each of the two
+/// The maximum number of edges of a node in a double binary tree: one parent in each of the two
 /// trees, and two children in one of them.
-constexpr int kMaxTreePeers = 4;
+constexpr int kMaxTreeEdges = 4;
 
 enum Pattern : std::uint8_t { kRings, kDoubleTrees, kAllToAll, kShift, kServers, kFirstSchedule };
 
@@ -44,8 +44,9 @@ CollisionModel::Traffic traffic_of(const Fabric& fabric, const GroupGeometry& gr
     case kRings:
       return {&group.ring_links(), 1, kRingChannelsPerNic};
     case kDoubleTrees:
-      return {&group.tree_links(), static_cast<double>(std::min(far_nodes, kMaxTreePeers)),
-              kRingChannelsPerNic};
+      // Each of the two trees takes one of a NIC's channels.
+      return {&group.tree_links(), static_cast<double>(std::min(group.num_nodes(), kMaxTreeEdges)),
+              1};
     case kAllToAll: {
       // With NCCL's PXN, data changes rails inside its host, so a NIC sends to one NIC per host.
       std::vector<std::uint32_t> first_node = group.members();
@@ -98,8 +99,7 @@ std::vector<CollisionModel::Traffic> traffic_of(const Fabric& fabric,
 std::vector<CollisionModel::Traffic> traffic_of(std::span<const PairGeometry> pairs) {
   std::vector<CollisionModel::Traffic> members(pairs.size());
   for (std::size_t i = 0; i < pairs.size(); ++i)
-    if (!pairs[i].same_node())
-      members[i] = {&pairs[i].links(), 1, channels_of_nic(pairs[i].bandwidth())};
+    if (!pairs[i].same_node()) members[i] = {&pairs[i].links(), 1, pairs[i].nic_channels()};
   return members;
 }
 
@@ -129,6 +129,16 @@ std::vector<LinkLoad> link_loads(const Fabric& fabric,
     loads.back().channels = std::min(loads.back().channels, use.channels);
   }
   return loads;
+}
+
+/// Relates slowdowns of the links between nodes to the bandwidth of `pair`, which a link inside a
+/// node may limit.
+void relate_to_pair(const Fabric& fabric, const PairGeometry& pair,
+                    Collisions::OfPattern& pattern) {
+  const double share =
+      pair.same_node() ? 1 : pair.bandwidth() / least_share(fabric, pair.links(), true);
+  for (ByHashOutcome* const factors : {&pattern.alone, &pattern.together})
+    for (double& factor : *factors) factor = std::max(1.0, factor * share);
 }
 
 }  // namespace
@@ -215,12 +225,18 @@ std::vector<Collisions> CollisionModel::of_groups(std::span<const GroupGeometry*
   for (std::size_t pattern = 0; pattern < kFirstSchedule + groups.front()->schedules().size();
        ++pattern)
     add_pattern(traffic_of(fabric_, groups, pattern), result);
+  for (std::size_t i = 0; i < groups.size(); ++i)
+    if (const auto& shift = groups[i]->shift())
+      relate_to_pair(fabric_, shift->slowest, result[i].patterns[kShift]);
   return result;
 }
 
 std::vector<Collisions> CollisionModel::of_messages(std::span<const PairGeometry> pairs) {
   std::vector<Collisions> result(pairs.size());
-  if (fabric_.has_hashed_cables()) add_pattern(traffic_of(pairs), result);
+  if (!fabric_.has_hashed_cables()) return result;
+  add_pattern(traffic_of(pairs), result);
+  for (std::size_t i = 0; i < pairs.size(); ++i)
+    relate_to_pair(fabric_, pairs[i], result[i].patterns.front());
   return result;
 }
 

@@ -13,6 +13,7 @@
 #include "sim/collective/tree_shape.h"
 #include "sim/network/grid_rings.h"
 #include "sim/network/mesh_rings.h"
+#include "sim/network/nccl_channels.h"
 #include "sim/network/switch_loads.h"
 
 namespace stepcast {
@@ -488,6 +489,8 @@ void GroupGeometry::find_tree_latency(const Fabric& fabric) {
 
 PairGeometry::PairGeometry(const Fabric& fabric, std::uint32_t from, std::uint32_t to)
     : same_node_(fabric.node_of(from) == fabric.node_of(to)) {
+  if (!same_node_)
+    nic_channels_ = channels_of_nic(fabric.node(fabric.node_of(from)).nic_bandwidth.value());
   LinkCounter counter(fabric);
   counter.add_route(from, to);
   links_ = counter.take();

@@ -30,6 +30,8 @@ class PairGeometry {
   double bandwidth() const { return bandwidth_; }  ///< nominal, of the slowest link
   Seconds latency() const { return latency_; }     ///< of its links
   const LinkWeights& links() const { return links_; }
+  /// Returns the number of channels that NCCL derives from the speed of the sender's NIC.
+  int nic_channels() const { return nic_channels_; }
   /// Returns a copy with this bandwidth, and without link latency.
   PairGeometry with_bandwidth(double bandwidth) const {
     PairGeometry copy = *this;
@@ -40,6 +42,7 @@ class PairGeometry {
 
  private:
   bool same_node_ = true;
+  int nic_channels_ = 1;
   Seconds latency_{};
   double bandwidth_ = 0;
   LinkWeights links_;

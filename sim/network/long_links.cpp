@@ -1,5 +1,6 @@
 #include "sim/network/long_links.h"
 
+#include <algorithm>
 #include <limits>
 
 #include "sim/network/collective_timing.h"
@@ -21,6 +22,10 @@ double connection_rate(const NetworkProfile& profile, Protocol protocol, Seconds
 
 double message_channel_rate(const NetworkProfile& profile, Seconds one_way) {
   return rate_of(static_cast<double>(profile.connection_buffer.value()) / 4, one_way);
+}
+
+double last_window_time(double bytes, double rate, Seconds one_way) {
+  return std::max(0.0, bytes / rate - 2 * one_way.value());
 }
 
 }  // namespace stepcast

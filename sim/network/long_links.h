@@ -17,4 +17,8 @@ double connection_rate(const NetworkProfile& profile, Protocol protocol, Seconds
 /// (NCCL 2.30, NCCL_P2P_NET_CHUNKSIZE), which lowers this limit.
 double message_channel_rate(const NetworkProfile& profile, Seconds one_way);
 
+/// Returns the seconds until the last of `bytes` may leave, if buffers limit them to `rate`. The
+/// first buffer waits for no acknowledgment.
+double last_window_time(double bytes, double rate, Seconds one_way);
+
 }  // namespace stepcast

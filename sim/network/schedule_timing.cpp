@@ -13,7 +13,8 @@ CollectiveTiming schedule_timing(const GroupGeometry& group, const NetworkProfil
   const double inter = inter_efficiency_of(group, profile) * costs.ring_efficiency / slowdown;
   CollectiveTiming timing{.first = costs.base.value(), .step_fill = profile.ring_fill};
   for (const ScheduleStep& step : loads.steps) {
-    timing.hops += (step.inter > 0 ? hops.inter : hops.intra) + step.latency.value();
+    timing.hops += step.inter > 0 ? hops.inter : hops.intra;
+    timing.flight += step.latency.value();
     timing.transfer += chunk * std::max(step.intra / intra, step.inter / inter);
   }
   return timing;

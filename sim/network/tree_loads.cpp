@@ -93,24 +93,30 @@ bool is_between_switches(LinkKind kind) {
   return is_inter_node(kind) && kind != LinkKind::kNicUp && kind != LinkKind::kNicDown;
 }
 
-/// Links of one kind, capacity and number of parts all weigh as much as the busiest.
-void level(const Fabric& fabric, LinkWeights& weights) {
+/// Links of one kind, capacity and number of parts all weigh as much as the busiest. Stripes load a
+/// node's NICs unequally, so these are also told apart by their weight in `rings`.
+void level(const Fabric& fabric, const LinkWeights& rings, LinkWeights& weights) {
   struct Busiest {
     LinkKind kind{};
     BytesPerSec capacity;
-    std::uint32_t parts = 1, weight = 0;
+    std::uint32_t parts = 1, stripes = 0, weight = 0;
   };
   std::vector<Busiest> busiest;  // There are few kinds.
   std::vector<std::uint32_t> kind_of_use(weights.size());
   for (std::size_t use = 0; use < weights.size(); ++use) {
     const Link& link = fabric.links()[weights[use].link];
+    std::uint32_t stripes = 0;
+    if (link.parts > 1 && link.kind >= LinkKind::kSlotUp && link.kind <= LinkKind::kNicDown) {
+      const auto ring = std::ranges::lower_bound(rings, weights[use].link, {}, &LinkWeight::link);
+      if (ring != rings.end() && ring->link == weights[use].link) stripes = ring->weight;
+    }
     auto known = busiest.begin();
     while (known != busiest.end() &&
            (known->kind != link.kind || known->capacity != link.capacity ||
-            known->parts != link.parts))
+            known->parts != link.parts || known->stripes != stripes))
       ++known;
     if (known == busiest.end())
-      known = busiest.insert(known, {link.kind, link.capacity, link.parts});
+      known = busiest.insert(known, {link.kind, link.capacity, link.parts, stripes});
     known->weight = std::max(known->weight, weights[use].weight);
     kind_of_use[use] = static_cast<std::uint32_t>(known - busiest.begin());
   }
@@ -139,7 +145,7 @@ TreeLoads find_tree_loads(const Fabric& fabric, const ChannelLayout& layout) {
   add_chains(layout, counter);
   add_trees(layout, counter);
   LinkWeights halves = counter.take();
-  level(fabric, halves);
+  level(fabric, layout.rings, halves);
   return bandwidths_of(fabric, layout, std::move(halves));
 }
 

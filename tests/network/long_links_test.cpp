@@ -74,6 +74,22 @@ TEST(LongLinks, ExchangesAndMessagesHaveTheirOwnChannels) {
       rate * 32 / 24, 1e-3 * rate);
 }
 
+TEST(LongLinks, TheFirstWindowWaitsForNoAcknowledgment) {
+  // Of three windows, the last leaves after two round trips of 10 ms, and arrives 5 ms later.
+  const Fabric fabric(two_sites(Seconds(5e-3)), 32);
+  EXPECT_NEAR(
+      plan_p2p(PairGeometry(fabric, 0, 16), buffered(), Bytes(12 << 20)).uncontended.value(), 25e-3,
+      1e-9);
+  // A ring of two ranks sends half of its buffer in windows of 8 MiB.
+  NetworkProfile profile = buffered();
+  profile.ring_fill = 1;
+  EXPECT_NEAR(
+      plan_collective(GroupGeometry(fabric, gpus(2, 16)), profile, CollectiveKind::kAllGather,
+                      Bytes(48 << 20), CollectiveChoice{.protocols = {Protocol::kSimple}})
+          .uncontended.value(),
+      25e-3, 1e-9);
+}
+
 TEST(LongLinks, AProfileWithoutBuffersHasNoBound) {
   EXPECT_NEAR(bandwidth(two_sites(Seconds(300e-6)), CollectiveKind::kAllReduce, Algorithm::kRing,
                         ideal_network_profile()),

@@ -153,6 +153,25 @@ class Fidelity(unittest.TestCase):
         print(f"{agreeing} of {len(seeds)} agree within {TOLERANCE:.0%}; STEPCAST_KEEP=folder saves the others")
         self.assertGreaterEqual(agreeing, len(seeds) * 95 // 100)
 
+    def test_windows_stripes_and_shared_trees_agree(self) -> None:
+        for seed in 8, 64, 70, 132, 156, 168:
+            fluid, message = (predict(random_scenario(seed), *flags)["step_time_s"] for flags in ((), MESSAGE))
+            self.assertAlmostEqual(fluid / message, 1, delta=TOLERANCE, msg=seed)
+
+    def test_collisions_do_not_slow_a_message_that_pcie_limits(self) -> None:
+        # All channels fit on one uplink of 25 GB/s.
+        node = {"intra": "pcie", "gpus": 2, "intra_bandwidth": "10 GB/s", "nics": 1, "nic_bandwidth": "400 Gb/s"}
+        times = []
+        for routing in "sprayed", "hashed":
+            with tempfile.NamedTemporaryFile("w", suffix=".json") as file:
+                json.dump({"name": "pcie", "device": "H100-SXM-80GB", "network_profile": "nccl-ib", "num_nodes": 2,
+                           "node": node,
+                           "fabric": {"kind": "fat_tree", "nodes_per_leaf": 1, "uplinks": 2, "routing": routing}}, file)
+                file.flush()
+                flags = "--op sendrecv --gpus 2 --per-node 1 --min 1G --max 1G".split()
+                times.append(answer("collective", file.name, *flags)["results"][0]["time_us"])
+        self.assertEqual(*times)
+
     def test_large_collectives_agree_on_an_idle_network(self) -> None:
         for flags in ("--algorithm ring", "--algorithm tree --per-node 4 --gpus 8", "--algorithm nvls --gpus 8",
                       "--algorithm nvlstree", "--op all_to_all", "--op sendrecv", "--op broadcast",

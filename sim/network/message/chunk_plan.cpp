@@ -227,6 +227,7 @@ class ChunkPlanner {
     constexpr double kChunksOfSmallBuffer = 32;  // NCCL shrinks the chunks of small buffers.
     const bool in_switch = algorithm_ != Algorithm::kTree;
     // Each of the two trees takes one of a rail's channels.
+    plan_.weight = 1.0 / kChannelsOfRail;
     connect(1, [&](ConnectionBuilder& to) {
       in_switch ? to.add_nvls(group_, bytes_) : to.add_trees(group_, bytes_);
     });

@@ -30,6 +30,8 @@ struct ChunkPlan {
   std::uint32_t chunks = 1;  ///< of each connection
   /// The chunks that a connection sends before it needs its inputs: 1 in a ring, otherwise 0.
   std::uint32_t lead = 0;
+  /// A connection's share of a saturated link, relative to that of a ring's connection.
+  double weight = 1;
 
   /// Returns the number of SimGrid communications: one for each chunk and route.
   std::uint64_t num_chunks() const;

@@ -78,7 +78,7 @@ class MessageNetwork::Operation {
                     .path = route.links,
                     .bytes = bytes * route.share,
                     .rate_bound = within_efficiency(route, bound * route.share),
-                    .weight = route.share},
+                    .weight = plan_.weight * route.share},
                    [this, id, index] { end_chunk(id, index); });
     }
   }
