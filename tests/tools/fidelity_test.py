@@ -160,7 +160,8 @@ class Fidelity(unittest.TestCase):
 
     def test_collisions_do_not_slow_a_message_that_pcie_limits(self) -> None:
         # All channels fit on one uplink of 25 GB/s.
-        node = {"intra": "pcie", "gpus": 2, "intra_bandwidth": "10 GB/s", "nics": 1, "nic_bandwidth": "400 Gb/s"}
+        node = {"intra": "pcie", "gpus": 2, "intra_bandwidth": "10 GB/s", "nics": 1, "nic_bandwidth": "400 Gb/s",
+                "gpus_per_pcie_switch": 2}
         times = []
         for routing in "sprayed", "hashed":
             with tempfile.NamedTemporaryFile("w", suffix=".json") as file:
