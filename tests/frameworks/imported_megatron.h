@@ -12,7 +12,7 @@
 namespace stepcast {
 
 inline const std::string kSmallGpt =
-    "torchrun --nproc_per_node 8 --some-launcher-flag x pretrain_gpt.py --num-layers 8 "
+    "torchrun --nproc_per_node 8 --max_restarts 0 pretrain_gpt.py --num-layers 8 "
     "--hidden-size 256 --num-attention-heads 8 --seq-length 128 --vocab-size 1024 --bf16 "
     "--disable-bias-linear --global-batch-size 32 \\\n";
 

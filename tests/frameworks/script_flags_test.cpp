@@ -226,8 +226,8 @@ TEST(ScriptFlags, MpirunSrunAndHostListsGiveTheGpus) {
   EXPECT_EQ(script_result("mpirun -np 4 wrap.sh" + train), "--num-layers 2");
   expect_result("mpirun -np $N" + train, "gpus: run.sh:1: $N (the number of processes)");
   EXPECT_EQ(script_result("deepspeed --include a:0,1@b:2,3,4 gpt.py --num-layers 2"),
-            "--world-size 5 --num-layers 2");
-  EXPECT_EQ(script_result("deepspeed --include a:0,1@b gpt.py --num-layers 2"), "--num-layers 2");
+            "--nnodes 2 --world-size 5 --num-layers 2");
+  expect_result("deepspeed --include a:0,1@b gpt.py --num-layers 2", "gpus: run.sh:1: --include");
   const std::string job =
       "#SBATCH --nodes=4\n#SBATCH --gres=gpu:h100:8\n#SBATCH --ntasks-per-node=";
   expect_result(job + "8\nsrun singularity exec -B $PWD image" + train, "--world-size 32");

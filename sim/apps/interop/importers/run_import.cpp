@@ -37,6 +37,7 @@
 #include "sim/predict/load/load_scenario.h"
 #include "sim/scenario/measured_json.h"
 #include "sim/scenario/setting_names.h"
+#include "sim/scenario/spellings.h"
 
 namespace stepcast {
 namespace {
@@ -71,6 +72,23 @@ FlagList megatron_input_flags(RunInput& input) {
   return megatron_command_flags(input.own_log->megatron_command, input.settings, input.file);
 }
 
+/// Adds a note if the launcher spreads its `gpus` over another number of `nodes` than the scenario,
+/// which fills each node. A rack is one node here and many hosts to a launcher, so it gets none.
+void note_launcher_nodes(std::int64_t nodes, std::int64_t gpus, RunInput& input) {
+  if (nodes == 0 || gpus <= 1) return;
+  constexpr std::int64_t kMaxHostGpus = 16;
+  const Library& library = *input.options.library;
+  const std::int64_t size =
+      load_topology(machine_for(input.options.topology, gpus, library), library).node.gpus;
+  if (size > kMaxHostGpus || (gpus + size - 1) / size == nodes) return;
+  input.assumed.push_back(assumption_note(
+      "launcher_nodes",
+      "the " + std::to_string(gpus) + " GPUs fill nodes of " + std::to_string(size) +
+          ", although the launcher has " + counted(nodes, "node") +
+          "; the scenario's placement.gpus_per_node or another --topology changes that",
+      {{"nodes", std::to_string(nodes)}}, "--topology"));
+}
+
 FrameworkRun read_megatron_input(RunInput& input) {
   if (input.own_log && input.own_log->megatron_arguments)
     return read_megatron_arguments(*input.own_log->megatron_arguments, input.file, input.settings);
@@ -78,7 +96,13 @@ FrameworkRun read_megatron_input(RunInput& input) {
   const TrainingLog* const log = input.log();
   complete_vocabulary(flags, log && log->megatron_arguments ? &*log->megatron_arguments : nullptr,
                       *input.options.library);
-  return read_megatron_flags(flags);
+  FrameworkRun run = read_megatron_flags(flags);
+  if (input.options.num_gpus == 0)
+    note_launcher_nodes(
+        flags.whole("--nnodes",
+                    flags.has("--world-size") || !flags.has("--nproc-per-node") ? 0 : 1),
+        run.num_gpus, input);
+  return run;
 }
 
 template <FrameworkRun (*read)(FlagList& settings, const FrameworkOptions& options)>
@@ -247,6 +271,7 @@ FrameworkRun read_fine_tuning_input(RunInput& input) {
   std::map<std::string, std::string> settings = input.settings;
   DescribedRun described = described_run(input, settings);
   const std::vector<std::string> guessed = open_guesses(described, input);
+  const std::int64_t nodes = options.num_gpus == 0 ? described.nodes : 0;
   if (options.num_gpus == 0)
     options.num_gpus = described.num_gpus;
   else
@@ -255,7 +280,8 @@ FrameworkRun read_fine_tuning_input(RunInput& input) {
   complete_gpus(described, input);
   FrameworkRun run;
   try {
-    run = read_fine_tuning_run(described.files, settings, options, *options.library);
+    run =
+        read_fine_tuning_run(described.files, described.named, settings, options, *options.library);
   } catch (const Error& error) {
     if (error.kind() != ErrorKind::kUsage || guessed.empty() || !input.log()) throw;
     // Append the options for the guessed settings to the error, so that the user sees all missing
@@ -272,12 +298,14 @@ FrameworkRun read_fine_tuning_input(RunInput& input) {
   const bool guesses_sharding = is_sharding_guessed(described, input, settings, run);
   if (guesses_sharding && shows_zero_3(options.logged_work, run.model)) {
     settings["deepspeed"] = "zero3";
-    run = read_fine_tuning_run(described.files, settings, options, *options.library);
+    run =
+        read_fine_tuning_run(described.files, described.named, settings, options, *options.library);
     described.assumed.push_back(assumption_note(
         "zero_stage",
         "the run uses ZeRO-3 without offload, because total_flos counts almost no parameters",
         {{"zero_stage", "3"}}, "--set"));
   }
+  note_launcher_nodes(nodes, run.num_gpus, input);
   if (described.threads > 0 && run.plan.replicas.offload != Offload::kNone) {
     run.integer_traits.emplace_back("omp_num_threads", described.threads);
     for (FrameworkRun& other : run.other_releases)

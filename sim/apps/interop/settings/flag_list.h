@@ -47,6 +47,7 @@ struct Flag {
   std::string name;                      ///< the flag or key, such as "--num-layers"
   std::vector<std::string> values = {};  ///< the arguments up to the next flag
   int line = 0;
+  bool is_list = false;         ///< whether a config file writes the values as a list, as in [3]
   std::string written_as = {};  ///< the spelling in the input file, if it differs from `name`
 };
 

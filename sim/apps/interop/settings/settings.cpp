@@ -116,7 +116,7 @@ void SettingList::add_element(const std::string& name, std::string value, int li
   count_node(name, 0, line);
   count_bytes(value.size(), line);
   if (flags_.empty() || flags_.back().name != name)
-    flags_.push_back({.name = name, .values = {}, .line = line});
+    flags_.push_back({.name = name, .values = {}, .line = line, .is_list = true});
   flags_.back().values.push_back(plainly(std::move(value)));
 }
 

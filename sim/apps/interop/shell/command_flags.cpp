@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <cctype>
 #include <map>
-#include <span>
 #include <utility>
 
 #include "sim/base/plain_text.h"
@@ -12,29 +11,10 @@
 namespace stepcast::shell {
 namespace {
 
-/// The options of torchrun, torch.distributed.launch and deepspeed. kLauncherSwitches take no
-/// value, and kLauncherOptions take one.
-constexpr std::string_view kLauncherSwitches =
-    "--standalone --module --no-python --run-path --use-env --no-local-rank --no-ssh "
-    "--no-ssh-check --force-multi --bind-cores-to-rank --save-pid";
-constexpr std::string_view kLauncherOptions =
-    "--nnodes --nproc-per-node --num-nodes --num-gpus --node-rank --master-* --rdzv-* --local-addr "
-    "--max-restarts --monitor-interval --start-method --role --log-dir --redirects --tee "
-    "--local-ranks-filter --logs-specs --hostfile --include --exclude --launcher --launcher-args "
-    "--ssh-port";
-
-/// Options of mpirun, srun and container runtimes that take a value. That value is never a launcher
-/// such as torchrun, so the importer can skip it even if it cannot be evaluated.
-constexpr std::string_view kOuterOptions =
-    "-x -H -B -v -e -np -hostfile -machinefile -npernode --np --npernode --machinefile --host "
-    "--bind --jobid";
-
-bool is_launcher_option(const std::string& flag) {
-  return is_listed(flag, kLauncherOptions) || is_listed(flag, kLauncherSwitches);
-}
-
+/// Returns whether `word` is a launcher of Python programs.
 bool is_launcher(const Field& word) {
-  return is_listed(base_name(word.text), "torchrun ft_launcher deepspeed torch.distributed.*");
+  const LauncherKind kind = launcher_named(word.text);
+  return kind != LauncherKind::kNone && kind != LauncherKind::kMpi;
 }
 
 /// Returns whether word `index` follows "python -m" or "python -u -m".
@@ -91,9 +71,13 @@ bool has_one_dash(std::string_view word) {
 
 class CommandReader {
  public:
-  CommandReader(const Fields& words, const Unknowns& unknowns, const FlagRules& rules,
+  CommandReader(const Invocation& call, const Unknowns& unknowns, const FlagRules& rules,
                 std::size_t set_flags)
-      : words_(words), unknowns_(unknowns), rules_(rules), first_set_(words.size() - set_flags) {}
+      : call_(call),
+        words_(call.words),
+        unknowns_(unknowns),
+        rules_(rules),
+        first_set_(words_.size() - set_flags) {}
 
   CommandFlags read() && {
     const std::size_t program = program_index(words_, rules_.marker);
@@ -102,8 +86,9 @@ class CommandReader {
       const Field& word = words_[program];
       result_.flags.push_back(
           {.name = kProgramFlag, .values = {unknowns_.shown(word.text)}, .line = word.line});
-      if (!is_known(base_name(word.text))) explain(result_.problems, word, "the program");
-      read_launcher(program, result_.gpu_problems);
+      if (!is_known(base_name(word.text)))
+        explain_unknown(result_.problems, unknowns_, word, "the program");
+      result_.launch = read_launcher(call_, program, unknowns_);
       read_wrapper(program);
     } else {
       const auto begins_arguments = [&](const Field& word) {
@@ -113,7 +98,8 @@ class CommandReader {
       first = std::ranges::find_if(words_, begins_arguments) - words_.begin();
       // The command names no training program. Any word that could not be evaluated might expand to
       // the program and its first flags, so report such words as problems of the whole import.
-      read_launcher(first, result_.problems);
+      result_.launch = read_launcher(call_, first, unknowns_);
+      result_.problems = std::exchange(result_.launch.unknown_words, {});
     }
     read_arguments(first);
     name_stray_words(first);
@@ -131,63 +117,6 @@ class CommandReader {
     kHarmless,
     kRelevant,
   };
-
-  void explain(std::vector<Problem>& problems, const Field& word, const std::string& role) const {
-    for (const Unknown* unknown : unknowns_.in(word.text)) {
-      const std::string& name = unknown->setting.empty() ? unknown->variable : unknown->setting;
-      Problem problem{.line = word.line,
-                      .message = (unknown->written.empty() ? "a word" : unknown->written) + " (" +
-                                 role + ") is unknown: " + unknown->reason +
-                                 (name.empty() ? "" : "; add --set " + name + "=VALUE")};
-      if (!name.empty()) problem.related = {"--set"};
-      if (problems.empty() || problems.back().message != problem.message)
-        problems.push_back(std::move(problem));
-    }
-  }
-
-  /// Reads the node and process counts from the launcher's arguments, which are the words before
-  /// index `end`. A word that cannot be evaluated, and that might expand to an option, is reported
-  /// in `problems`.
-  void read_launcher(std::size_t end, std::vector<Problem>& problems) {
-    // Start after the last launcher name, such as torchrun. Earlier options belong to outer
-    // commands such as srun.
-    std::size_t at = end;
-    while (at > 0 && !is_launcher(words_[at - 1])) --at;
-    const bool has_launcher = at > 0, has_program = !result_.flags.empty();
-    std::map<std::string, Field> sizes;
-    Field included;
-    for (; at < end; ++at) {
-      const std::string flag = flag_name(words_[at].text);
-      Field value = words_[at];
-      if (has_program && !has_launcher && is_listed(value.text, kOuterOptions) && at + 1 < end &&
-          !unknowns_.has_flags(words_[at + 1].text)) {
-        ++at;
-        continue;
-      }
-      if (!is_listed(flag, kLauncherOptions)) {
-        if (!is_known(base_name(value.text)) || unknowns_.has_flags(unknown_part(value.text)))
-          explain(problems, value, "among the launcher's words");
-        continue;
-      }
-      if (const std::size_t equals = value.text.find('='); equals != std::string::npos)
-        value.text.erase(0, equals + 1);
-      else if (at + 1 < end)
-        value = words_[++at];
-      if (unknowns_.has_flags(value.text)) explain(problems, value, "the value of " + flag);
-      if (flag == "--include") included = value;
-      if (flag == "--node-rank") result_.may_have_nodes = value.text != "0";
-      if (is_one_of(flag, {"--nnodes", "--num-nodes"})) sizes["--nnodes"] = value;
-      if (is_one_of(flag, {"--nproc-per-node", "--num-gpus"})) sizes["--nproc-per-node"] = value;
-    }
-    // --num-gpus does not imply a single node, because DeepSpeed's launcher may take the node count
-    // from its hostfile.
-    result_.may_have_nodes |=
-        std::any_of(words_.data(), words_.data() + end,
-                    [](const Field& word) { return flag_name(word.text) == "--num-gpus"; });
-    for (const auto& [flag, value] : sizes) add_size(flag, value);
-    if (sizes.empty() && has_launcher) read_included_gpus(included);
-    if (sizes.empty() && !has_launcher) read_process_count(end);
-  }
 
   /// Detects whether the training program, the word at index `end`, is started by a Python wrapper
   /// that has custom options. Such options may determine the parallelism, as Varuna's do. The
@@ -207,52 +136,6 @@ class CommandReader {
             {.name = "launcher=" + std::string(base_name(unknowns_.shown(wrapper->text))),
              .line = wrapper->line});
     }
-  }
-
-  /// Counts the GPUs in DeepSpeed's --include HOST:0,1@HOST:0,1. A host without a GPU list uses all
-  /// of its GPUs, so the count is then left unknown.
-  void read_included_gpus(Field hosts) {
-    if (hosts.text.empty() || !is_known(hosts.text) ||
-        std::ranges::count(hosts.text, ':') != std::ranges::count(hosts.text, '@') + 1)
-      return;
-    hosts.text = std::to_string(split_at(hosts.text, ",@").size());
-    add_size("--world-size", hosts);
-  }
-
-  /// Reads how many processes mpirun starts, each of which uses one GPU.
-  void read_process_count(std::size_t end) {
-    const std::span<const Field> words(words_.data(), end);
-    const auto find = [&](std::string_view names) {
-      return std::ranges::find_if(
-          words, [&](const Field& word) { return is_listed(base_name(word.text), names); });
-    };
-    result_.is_one_process = find("mpirun mpiexec") == words.end();
-    // Use -np as the world size only if mpirun starts the program directly. A wrapper script may
-    // start several processes, and a ":" argument adds another group of processes.
-    const auto option = find("-np --np -n");
-    if (find("mpirun mpiexec") < option && words.end() - option > 1 &&
-        find("*.sh *.py -m") == words.end() && std::ranges::count(words_, ":", &Field::text) == 0)
-      add_size("--world-size", option[1]);
-  }
-
-  void add_size(const std::string& flag, Field value) {
-    // torchrun's elastic syntax MIN:MAX specifies a fixed size if both bounds are equal.
-    if (const std::string least = value.text.substr(0, value.text.find(':'));
-        value.text == least + ":" + least)
-      value.text = least;
-    if (!is_known(value.text))
-      explain(result_.gpu_problems, value,
-              flag == "--world-size" ? "the number of processes" : "the value of " + flag);
-    else if (!number_of<unsigned>(value.text))
-      result_.gpu_problems.push_back(
-          {.line = value.line,
-           .message = flag + " = \"" + value.text + "\" is not a fixed number"});
-    else
-      result_.flags.push_back({.name = flag, .values = {value.text}, .line = value.line});
-  }
-
-  static std::string unknown_part(const std::string& text) {
-    return text.substr(std::min(text.find(kMarkerBegin), text.size()));
   }
 
   /// Returns whether the shell word `text` imports the same way regardless of its unknown parts,
@@ -336,8 +219,8 @@ class CommandReader {
                                  flag_name(words_[i + 1].text).empty();
       result_.may_hide_flags |= !is_safe_alone && !is_first_value;
       if (!is_safe_alone || splits_values)
-        explain(is_first_value ? of_values[flags.back().name] : result_.problems, word,
-                !is_first_value ? "among the flags" : "after " + flags.back().name);
+        explain_unknown(is_first_value ? of_values[flags.back().name] : result_.problems, unknowns_,
+                        word, !is_first_value ? "among the flags" : "after " + flags.back().name);
       // Do not store a word that could not be evaluated as a value of the current flag in two
       // cases: if it may expand to flags, or if it expands to nothing but whitespace in every
       // branch of a condition.
@@ -380,6 +263,7 @@ class CommandReader {
     }
   }
 
+  const Invocation& call_;
   const Fields& words_;
   const Unknowns& unknowns_;
   const FlagRules& rules_;
@@ -397,9 +281,23 @@ std::string flag_name(std::string_view word) {
   return name;
 }
 
-CommandFlags read_command(const Fields& words, const Unknowns& unknowns, const FlagRules& rules,
+void explain_unknown(std::vector<Problem>& problems, const Unknowns& unknowns, const Field& word,
+                     const std::string& role) {
+  for (const Unknown* unknown : unknowns.in(word.text)) {
+    const std::string& name = unknown->setting.empty() ? unknown->variable : unknown->setting;
+    Problem problem{.line = word.line,
+                    .message = (unknown->written.empty() ? "a word" : unknown->written) + " (" +
+                               role + ") is unknown: " + unknown->reason +
+                               (name.empty() ? "" : "; add --set " + name + "=VALUE")};
+    if (!name.empty()) problem.related = {"--set"};
+    if (problems.empty() || problems.back().message != problem.message)
+      problems.push_back(std::move(problem));
+  }
+}
+
+CommandFlags read_command(const Invocation& call, const Unknowns& unknowns, const FlagRules& rules,
                           std::size_t set_flags) {
-  return CommandReader(words, unknowns, rules, set_flags).read();
+  return CommandReader(call, unknowns, rules, set_flags).read();
 }
 
 }  // namespace stepcast::shell

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "sim/apps/interop/settings/flag_list.h"
-#include "sim/apps/interop/shell/values.h"
+#include "sim/apps/interop/shell/launcher.h"
 
 namespace stepcast {
 
@@ -28,8 +28,7 @@ struct FlagRules {
 namespace shell {
 
 struct CommandFlags {
-  /// The training script's flags, the script's path as the pseudo-flag kProgramFlag, and the
-  /// launcher's --nnodes and --nproc-per-node or --world-size.
+  /// The training script's flags, and its path as the pseudo-flag kProgramFlag.
   std::vector<Flag> flags = {};
   std::vector<Problem> problems = {};  ///< errors for unevaluated words that may change the run
   /// Errors for unevaluated words that affect only the GPU count.
@@ -37,17 +36,20 @@ struct CommandFlags {
   /// A note for each argument of the program that is neither a flag nor the value of one.
   std::vector<Note> stray_words = {};
   bool may_hide_flags = false;  ///< whether an unevaluated word may expand to more flags
-  /// Whether the launcher may span several nodes even if --nnodes is not given.
-  bool may_have_nodes = false;
-  bool is_one_process = false;  ///< true without a launcher such as torchrun or mpirun
+  ProcessLaunch launch = {};
 };
 
 /// Parses a command of the form "[LAUNCHER...] [PROGRAM.py] FLAG...". Flag names may use _ or -,
 /// and a value may follow after =. The last `set_flags` words are the user's --set overrides; an
 /// unknown value of a flag that they override is not an error. The `file` of each returned problem
 /// is left empty.
-CommandFlags read_command(const Fields& words, const Unknowns& unknowns, const FlagRules& rules,
+CommandFlags read_command(const Invocation& call, const Unknowns& unknowns, const FlagRules& rules,
                           std::size_t set_flags = 0);
+
+/// Appends to `problems` why each unknown part of `word` is unknown. `role` describes the word, as
+/// in "the value of --nnodes".
+void explain_unknown(std::vector<Problem>& problems, const Unknowns& unknowns, const Field& word,
+                     const std::string& role);
 
 /// Returns the normalized flag name in `word`, such as "--num-layers" for "--num_layers=4", or ""
 /// if `word` is not a flag.

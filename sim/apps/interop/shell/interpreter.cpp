@@ -270,7 +270,7 @@ void Interpreter::run_subshell(const Action& action) {
   // are stored in variables whose names start with '>'.
   outer.status = state().status;
   for (auto& [name, variable] : state().variables)
-    if (name[0] == '>') outer.variables[name] = std::move(variable);
+    if (name[0] == '>' && name != kWorkingFolder) outer.variables[name] = std::move(variable);
   state() = std::move(outer);
 }
 
@@ -336,10 +336,10 @@ void Interpreter::with_redirections(const Command& command, const Action& action
   if (!file) {
     action();
   } else {
-    const std::string text = captured(action);
-    const std::string name = "> " + *file;
-    if (!is_one_of(*file, {"/dev/null", "2"}))
-      environment_.store(name, (appends ? environment_.text(name) : "") + text);
+    // The file is opened before the command can change the folder.
+    const std::string path = file_variable(*file).substr(2), folder = working_folder();
+    std::string text = captured(action);
+    write_file(folder == working_folder() ? *file : path, std::move(text), appends);
   }
   if (outer_input) input_ = *outer_input;
 }

@@ -152,12 +152,23 @@ class Interpreter {
   /// Returns the folder that `cd` has selected, or "" if there is none or it is unknown.
   std::string working_folder();
   std::string absolute(const std::string& path);
-  void add_named_files(Invocation& call);
+  bool run_env(const Fields& words);
+  void record_environment(Invocation& call);
   std::optional<std::string> device_count_output(const Fields& words);
 
+  // The files that the script changes: written_files.cpp.
+  /// Returns the name of the internal variable that holds the text of the file `path`.
+  std::string file_variable(const std::string& path);
+  bool has_file(const std::string& path);
+  void write_file(const std::string& path, std::string text, bool appends);
+  /// Records what the command `words` may do to the files that it names. `program` names the
+  /// command in messages.
+  void change_files(const Fields& words, const std::string& program);
+  NamedFiles named_files();
+
   // The main script: script.cpp.
-  /// Sets the variables that Slurm derives from the #SBATCH lines of `text`.
-  void set_slurm_variables(const std::string& text);
+  /// Sets the variables that Slurm derives from the #SBATCH lines of `text` and sbatch's `options`.
+  void set_slurm_variables(const std::string& text, const std::string& options = "");
   void read_printed_commands();
 
   Environment environment_;

@@ -3,8 +3,8 @@
 #include <utility>
 
 #include "sim/apps/interop/settings/flag_list.h"
-#include "sim/apps/interop/shell/hostfile.h"
 #include "sim/apps/interop/shell/interpreter.h"
+#include "sim/apps/interop/shell/launcher.h"
 #include "sim/apps/interop/shell/slurm.h"
 #include "sim/base/error.h"
 #include "sim/base/file_io.h"
@@ -44,6 +44,18 @@ bool prints_shell_hook(const Fields& words) {
          is_listed(words[1].text, "shell shell.* init virtualenv-init");
 }
 
+/// Returns whether the command `words` starts a launcher or a fine-tuning framework.
+bool has_launcher(const Fields& words) {
+  for (const Field& word : words) {
+    if (is_listed(word.text, "*.py *.json *.yaml *.yml")) break;
+    if (launcher_named(word.text) != LauncherKind::kNone ||
+        is_listed(base_name(word.text), kTrainingTools) ||
+        is_listed(word.text, "axolotl.cli.* llamafactory.cli"))
+      return true;
+  }
+  return false;
+}
+
 bool is_shell(std::string_view word) { return is_one_of(base_name(word), {"bash", "sh"}); }
 
 }  // namespace
@@ -75,7 +87,8 @@ std::string Interpreter::absolute(const std::string& path) {
 /// Returns the contents of the file `path`. Text that the script wrote to it during evaluation
 /// takes precedence over the file on disk. Returns nullopt if the file cannot be read.
 std::optional<std::string> Interpreter::file_text(const std::string& path) {
-  if (environment_.find("> " + path) != nullptr) return environment_.text("> " + path);
+  if (environment_.find(file_variable(path)) != nullptr)
+    return environment_.text(file_variable(path));
   if (!is_known(path) ||
       (!path.starts_with('/') && environment_.find("PWD") != nullptr && working_folder().empty()))
     return std::nullopt;
@@ -170,7 +183,7 @@ void Interpreter::run_child(const Fields& launcher, const std::string& text,
       variables[kArguments].values.assign(arguments.begin() + 1, arguments.end());
     set_status(true);
     const bool starts_ranks = std::ranges::any_of(launcher, [](const Field& word) {
-      return is_listed(base_name(word.text), "torchrun torch.distributed.* mpirun mpiexec");
+      return launcher_named(word.text) != LauncherKind::kNone;
     });
     const Fields outer = std::exchange(launcher_, starts_ranks ? launcher : launcher_);
     run_text(text, line);
@@ -207,7 +220,7 @@ bool Interpreter::run_shell(const Fields& words, std::size_t shell) {
     arguments[0].text = absolute(at->text);
   if (options.find("--export") != std::string::npos) launcher.push_back(words[shell]);
   run_subshell([&] {
-    if (submits) set_slurm_variables("#SBATCH\n" + *text + "\n#SBATCH" + options);
+    if (submits) set_slurm_variables("#SBATCH\n" + *text, options);
     run_child(launcher, *text, arguments);
   });
   return true;
@@ -275,12 +288,50 @@ std::string Interpreter::unread_code(const Fields& words) {
   return pieces.empty() ? reason : "";
 }
 
-void Interpreter::add_named_files(Invocation& call) {
-  call.folder = working_folder();
-  for (const char* options : {"--deepspeed_config --deepspeed-config", kHostfileOptions})
-    if (const std::string path = option_value(call.words, options); !path.empty())
-      if (const std::optional<std::string> text = file_text(path); text && is_known(*text))
-        call.config_files[environment_.unknowns.shown(path)] = *text;
+/// Evaluates "LAUNCHER... env NAME=VALUE... COMMAND". Returns false for any other command.
+bool Interpreter::run_env(const Fields& words) {
+  const auto env = std::ranges::find_if(
+      words, [](const Field& word) { return is_listed(base_name(word.text), "env *.py *.sh"); });
+  if (env == words.end() || base_name(env->text) != "env") return false;
+  std::map<std::string, Variable> changed;
+  auto at = env + 1;
+  for (; words.end() - at > 1; ++at) {
+    const std::string name = at->text.substr(0, at->text.find('='));
+    if (name == "-i") {
+      for (const auto& [other, variable] : state().variables)
+        if (variable.is_exported) changed[other] = {};
+    } else if (name == "-u" && is_name(at[1].text)) {
+      changed[(++at)->text] = {};
+    } else if (is_name(name) && name != at->text) {
+      changed[name] = {.values = {{.text = at->text.substr(name.size() + 1)}}, .is_exported = true};
+    } else {
+      break;
+    }
+  }
+  if (at == env + 1 || at == words.end()) return false;
+  // `env` stays in the command if the next word may be another of its arguments.
+  Fields rest(words.begin(), is_known(at->text) && !at->text.starts_with('-') ? env : env + 1);
+  rest.insert(rest.end(), at, words.end());
+  const Budget::Level level(budget_);
+  run_subshell([&] {
+    for (auto& [name, variable] : changed)
+      if (!environment_.caller.given.contains(name)) state().variables[name] = std::move(variable);
+    run_program(rest);
+  });
+  return true;
+}
+
+void Interpreter::record_environment(Invocation& call) {
+  call.environment = environment_.known_exports();
+  for (const auto& [name, variable] : state().variables)
+    if (variable.is_exported && !call.environment.contains(name))
+      call.unknown_environment[name] = joined(variable.values);
+  // Code that could not be read has erased these variables, and may have changed them.
+  for (const std::string& name : exported_)
+    if (!state().unread.empty() && !state().variables.contains(name))
+      call.unknown_environment[name] = environment_.text(name);
+  for (const auto& [name, value] : step_variables(call.words)) call.environment[name] = value;
+  call.files = named_files();
 }
 
 /// Emulates `python -c "import torch; print(torch.cuda.device_count())"` and returns its output.
@@ -322,7 +373,7 @@ void Interpreter::run_program(const Fields& words) {
   if (const std::optional<bool> is_found = quiet_grep_result(words, input_))
     return set_status(*is_found);
   const bool handles_text = is_listed(name, "echo printf grep sed awk tee");
-  if (!handles_text && run_inner_script(words)) return;
+  if (!handles_text && (run_env(words) || run_inner_script(words))) return;
 
   Invocation call{.words = words,
                   .line = budget_.line,
@@ -331,20 +382,16 @@ void Interpreter::run_program(const Fields& words) {
   if (const std::string reason = unread_code(words); !reason.empty())
     call.words.push_back(
         {.text = environment_.unknown("", "", reason), .line = call.line, .is_spread = true});
-  if (has_flag(environment_.unknowns, joined(words), wanted_)) {
+  const bool trains = !handles_text && (has_flag(environment_.unknowns, joined(words), wanted_) ||
+                                        has_launcher(words));
+  if (trains) {
+    record_environment(call);
     budget_.spend(Budget::kEntry * launcher_.size() + joined(launcher_).size());
     call.words.insert(call.words.begin(), launcher_.begin(), launcher_.end());
-    call.environment = environment_.known_exports();
-    for (const auto& [variable, value] : step_variables(words)) call.environment[variable] = value;
-    if (!handles_text) add_named_files(call);
   }
   const std::string program = shown.substr(0, 40) + " in " + environment_.here();
-  // A program may modify a file that is passed as an argument, so the contents that the script
-  // wrote to that file become unknown.
-  for (const Field& word : words)
-    if (!is_listed(name, "chmod cat ls") && environment_.find("> " + word.text) != nullptr)
-      environment_.store("> " + word.text,
-                         environment_.unknown("", "--", program + " may change it"));
+  // A training command only reads its configuration.
+  if (!trains) change_files(words, program);
   if (!handles_text) result_.invocations.push_back(std::move(call));
   const bool passes_flags =
       handles_text && environment_.unknowns.has_flags(joined(words) + " " + input_);

@@ -44,6 +44,19 @@ std::vector<Note> assumptions(const Environment& environment) {
 
 }  // namespace
 
+std::string Invocation::variable(const std::string& name) const {
+  for (const auto* variables : {&environment, &unknown_environment})
+    if (variables->contains(name)) return variables->at(name);
+  return "";
+}
+
+std::optional<NamedFile> Invocation::exact_file(const std::string& name) const {
+  NamedFiles in_folder = files;
+  in_folder.follows_cd = true;
+  const std::optional<NamedFile> file = in_folder.find(name, "");
+  return file && !file->is_substitute ? file : std::nullopt;
+}
+
 std::string plain_script(std::string_view text) {
   std::string plain;
   if (text.starts_with("\xef\xbb\xbf")) text.remove_prefix(3);
@@ -52,8 +65,8 @@ std::string plain_script(std::string_view text) {
   return plain;
 }
 
-void Interpreter::set_slurm_variables(const std::string& text) {
-  std::map<std::string, std::string> slurm = job_variables(text);
+void Interpreter::set_slurm_variables(const std::string& text, const std::string& options) {
+  std::map<std::string, std::string> slurm = job_variables(text, options);
   result_.may_have_nodes |= (slurm.contains("SLURM_NNODES") && slurm.at("SLURM_NNODES") != "1") ||
                             text.find("PET_NNODES") != std::string::npos;
   if (is_slurm_script(text))

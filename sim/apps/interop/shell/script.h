@@ -15,6 +15,7 @@
 #include <string>
 #include <vector>
 
+#include "sim/apps/interop/shell/named_files.h"
 #include "sim/apps/interop/shell/values.h"
 #include "sim/base/messages/note.h"
 
@@ -29,12 +30,15 @@ struct Invocation {
   /// placeholder for that condition (a marker; see values.h).
   std::string condition = {};
   /// The exported variables with known values. Recorded only for a training command, that is, one
-  /// that contains the `wanted` flag passed to evaluate_script().
+  /// that has a launcher or the `wanted` flag passed to evaluate_script().
   std::map<std::string, std::string> environment = {};
-  /// The contents of the files given with --deepspeed-config and --hostfile, keyed by path. Files
-  /// whose contents are not available are omitted.
-  std::map<std::string, std::string> config_files = {};
-  std::string folder = {};  ///< the directory set by `cd`; recorded only for a training command
+  std::map<std::string, std::string> unknown_environment = {};  ///< the other exported variables
+  NamedFiles files = {};  ///< recorded only for a training command
+
+  /// Returns the value of an exported variable, which may be unknown, or "" if it is not set.
+  std::string variable(const std::string& name) const;
+  /// Returns the file `name`, or nothing if only a substitute or no file is found.
+  std::optional<NamedFile> exact_file(const std::string& name) const;
 };
 
 struct EvaluatedScript {

@@ -5,7 +5,6 @@
 #include <set>
 #include <utility>
 
-#include "sim/apps/interop/shell/hostfile.h"
 #include "sim/apps/interop/shell/script.h"
 #include "sim/apps/interop/shell/slurm.h"
 #include "sim/base/plain_text.h"
@@ -31,6 +30,42 @@ bool sets_flag(const std::string& name) { return name.find('-') != std::string::
 bool has_word(const Invocation& call, std::string_view names) {
   return std::ranges::any_of(
       call.words, [&](const Field& word) { return is_listed(shell::base_name(word.text), names); });
+}
+
+/// Adds the counts that the launcher states to the command's flags, as --nnodes, --nproc-per-node
+/// and --world-size. Defaults are omitted, because the schedulers of large jobs often replace them.
+CommandFlags with_counts(CommandFlags command, int line) {
+  shell::ProcessLaunch& launch = command.launch;
+  const std::vector<Problem> problems = launch.problems();
+  command.gpu_problems.insert(command.gpu_problems.begin(), problems.begin(), problems.end());
+  // Accelerate's file, which only fine-tuning imports read, may select a single process.
+  if (!launch.errors.empty() || FlagList("", launch.options).has("config_file")) return command;
+  if (launch.kind == shell::LauncherKind::kAccelerate && launch.nodes.is_default())
+    launch.nodes.source = launch.processes.source;
+  for (const auto& [name, count] :
+       {std::pair("--world-size", launch.processes), std::pair("--nproc-per-node", launch.per_node),
+        std::pair("--nnodes", launch.nodes)})
+    if (count.is_stated() && count.value > 0)
+      command.flags.insert(command.flags.begin(),
+                           {.name = name, .values = {std::to_string(count.value)}, .line = line});
+    else if (count.is_stated())
+      command.gpu_problems.push_back(
+          {.line = line, .message = std::string(name) + " is not a fixed number"});
+  return command;
+}
+
+/// Adds the text of the file of --deepspeed-config to `flags`, if it is known.
+void add_deepspeed_file(const Invocation& call, FlagList& flags) {
+  const Flag* const flag = flags.peek("--deepspeed-config");
+  if (flag == nullptr || flag->values.empty()) return;
+  const std::string& name = flag->values.front();
+  const std::optional<NamedFile> file = call.exact_file(name);
+  if (!file || !file->why_unknown.empty()) return;
+  flags.config_files[name] = file->text;
+  if (!name.starts_with('/') && !call.files.folder.empty() && !call.files.follows_cd &&
+      !call.files.changed(name))
+    flags.assumed.push_back(assumption_note(
+        "file_beside_script", name + " is the file beside the script", {{"file", name}}));
 }
 
 /// Finds the training command among the commands of a script.
@@ -88,9 +123,7 @@ class TrainingCommandFinder {
   }
 
   CommandFlags read(const Invocation& call, std::size_t set_flags = 0) const {
-    CommandFlags command = shell::read_command(call.words, script_.unknowns, rules_, set_flags);
-    shell::add_hostfile_gpus(call, script_.unknowns, command);
-    return command;
+    return with_counts(shell::read_command(call, script_.unknowns, rules_, set_flags), call.line);
   }
 
  private:
@@ -186,7 +219,7 @@ FlagList flag_list_of(CommandFlags command, const std::string& file, bool may_ha
   const auto per_node = std::ranges::find(all, "--nproc-per-node", &Flag::name);
   const bool lacks_nodes = per_node != all.end() && command.gpu_problems.empty() &&
                            std::ranges::find(all, "--nnodes", &Flag::name) == all.end();
-  if (lacks_nodes && (may_have_nodes || command.may_have_nodes))
+  if (lacks_nodes && (may_have_nodes || command.launch.may_have_nodes))
     command.gpu_problems.push_back(
         {.line = per_node->line, .message = "the launcher is not given the number of nodes"});
   FlagList flags(file, std::move(all));
@@ -221,7 +254,7 @@ std::optional<Error> error_of_other_runs(const std::vector<Invocation>& calls,
                                          const std::string& file) {
   std::optional<Error> first;
   for (const Invocation& call : calls) {
-    const CommandFlags command = shell::read_command(call.words, script.unknowns, rules);
+    const CommandFlags command = shell::read_command(call, script.unknowns, rules);
     FlagList known = flags_with_known_values(command, file);
     try {
       rules.reject_other_runs(known, !command.may_hide_flags);
@@ -337,8 +370,10 @@ FlagList read_script_flags(const std::string& text, const std::string& file, con
   flags.environment = std::move(calls.back().environment);
   for (const std::string& name : names_only_assigned(text))
     if (flags.environment.contains(name)) flags.exported_for_programs.insert(name);
-  flags.config_files = std::move(calls.back().config_files);
-  shell::add_slurm_gpus(command.is_one_process, flags);
+  add_deepspeed_file(calls.back(), flags);
+  shell::add_slurm_gpus(
+      command.launch.kind == shell::LauncherKind::kNone && !command.launch.nodes.is_stated(),
+      flags);
   for (const auto& entry : variables) {
     if (sets_flag(entry.first)) continue;
     std::map<std::string, std::string> others = variables;
@@ -356,12 +391,14 @@ FlagList read_command_flags(const std::vector<std::string>& words, const std::st
                             const FlagRules& rules,
                             const std::map<std::string, std::string>& variables) {
   require_only_flags(variables);
-  shell::Fields fields;
-  for (const std::string& word : words) fields.push_back({.text = shell::plain_script(word)});
-  CommandFlags command = shell::read_command(fields, {}, rules);
+  Invocation call;
+  for (const std::string& word : words) call.words.push_back({.text = shell::plain_script(word)});
+  CommandFlags command = with_counts(shell::read_command(call, {}, rules), 0);
   for (Problem& problem : command.problems) problem.file = file;
   if (!command.problems.empty()) throw Error(ErrorKind::kInput, std::move(command.problems));
-  return flag_list_of(std::move(command), file, /*may_have_nodes=*/false, variables);
+  FlagList flags = flag_list_of(std::move(command), file, /*may_have_nodes=*/false, variables);
+  add_deepspeed_file(call, flags);
+  return flags;
 }
 
 void require_only_flags(const std::map<std::string, std::string>& variables) {

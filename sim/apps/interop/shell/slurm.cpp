@@ -47,12 +47,16 @@ bool is_slurm_script(const std::string& text) {
   return text.starts_with("#SBATCH") || text.find("\n#SBATCH") != std::string::npos;
 }
 
-SlurmVariables job_variables(const std::string& text) {
+SlurmVariables job_variables(const std::string& text, const std::string& options) {
   SlurmVariables variables;
   std::istringstream lines(text);
-  for (std::string line; std::getline(lines, line);)
+  for (std::string line; std::getline(lines, line);) {
     if (line.starts_with("#SBATCH"))
       add_option_variables(line.substr(line.find('H') + 1), variables);
+    const std::size_t first = line.find_first_not_of(kBlanks);
+    if (first != std::string::npos && line[first] != '#' && line[first] != kMarkerBegin) break;
+  }
+  add_option_variables(options, variables);
   if (variables.contains("SLURM_NNODES"))
     variables["SLURM_JOB_NUM_NODES"] = variables["SLURM_NNODES"];
   return variables;

@@ -13,8 +13,9 @@ using SlurmVariables = std::map<std::string, std::string>;
 
 bool is_slurm_script(const std::string& text);
 
-/// Returns the SLURM_* variables that the #SBATCH lines of the script `text` imply.
-SlurmVariables job_variables(const std::string& text);
+/// Returns the SLURM_* variables that the #SBATCH lines of the script `text` imply, and sbatch's
+/// `options`, which override them. As in sbatch, the lines after the first command do not count.
+SlurmVariables job_variables(const std::string& text, const std::string& options);
 
 /// Returns the SLURM_* variables that the srun command `words` sets for its tasks, or an empty map
 /// if the command is not srun. The values may be unknown.

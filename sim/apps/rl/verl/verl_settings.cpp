@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "sim/apps/interop/importers/foreign_programs.h"
-#include "sim/apps/interop/shell/script.h"
+#include "sim/apps/interop/shell/launcher.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/words.h"
 
@@ -29,7 +29,8 @@ std::size_t program_index(const shell::Fields& words) {
   });
   if (!is_verl) return 0;
   for (std::size_t i = 1; i < words.size(); ++i)
-    if (words[i - 1].text == "-m" ||
+    if ((words[i - 1].text == "-m" &&
+         shell::launcher_named(words[i].text) == shell::LauncherKind::kNone) ||
         (words[i].text.ends_with(".py") && words[i].text.find('=') == std::string::npos))
       return i;
   return 0;
@@ -115,13 +116,29 @@ std::string reason_of(const shell::Unknowns& unknowns, const std::string& text) 
 shell::Fields with_joined_options(const shell::Fields& words) {
   shell::Fields joined;
   for (const shell::Field& word : words)
-    if (!joined.empty() && is_listed(joined.back().text,
-                                     "--config-name --config-path --config-dir -cn -cp --nnodes "
-                                     "--nproc_per_node --nproc-per-node"))
+    if (!joined.empty() &&
+        is_listed(joined.back().text, "--config-name --config-path --config-dir -cn -cp"))
       joined.back().text += "=" + word.text;
     else
       joined.push_back(word);
   return joined;
+}
+
+/// Sets the keys "nnodes" and "nproc_per_node" if torchrun, or a wrapper with its options, starts
+/// `call`.
+void add_launcher_counts(const shell::Invocation& call, const shell::Unknowns& unknowns,
+                         VerlSettings& settings) {
+  const shell::ProcessLaunch launch =
+      shell::read_launcher(call, program_index(call.words), unknowns);
+  if (launch.kind != shell::LauncherKind::kTorchrun && !launch.per_node.is_stated()) return;
+  const std::vector<Problem> problems = launch.problems();
+  for (const auto& [key, count] :
+       {std::pair("nnodes", launch.nodes), std::pair("nproc_per_node", launch.per_node)}) {
+    settings.set(key, count.value > 0 ? std::to_string(count.value) : "?", call.line);
+    if (count.value == 0)
+      settings.unknown[key] =
+          problems.empty() ? "it depends on the machine; write a number" : problems.front().message;
+  }
 }
 
 }  // namespace
@@ -136,7 +153,8 @@ void VerlSettings::set(std::string key, std::string value, int line) {
     value = value.substr(1, value.size() - 2);
   if (is_one_of(value, {"True", "False"})) value = value == "True" ? "true" : "false";
   if (!is_one_of(value, {"null", "None", ""}))
-    return config.add({key, {std::move(value)}, line, written});
+    return config.add(
+        {.name = key, .values = {std::move(value)}, .line = line, .written_as = written});
   if (config.peek(key) == nullptr) return;
   std::vector<Flag> others = config.all();
   std::erase_if(others, [&](const Flag& flag) { return flag.name == key; });
@@ -179,13 +197,11 @@ VerlSettings read_verl_script(const std::string& text, const std::string& file,
   leave_out_variables(settings.left_out, call.environment);
   const std::size_t program = program_index(words);
   settings.program = script.unknowns.shown(words[program].text);
-  for (std::size_t i = 0; i < words.size(); ++i) {
+  add_launcher_counts(call, script.unknowns, settings);
+  for (std::size_t i = program + 1; i < words.size(); ++i) {
     const auto& [word, line, is_spread] = words[i];
-    std::string key = word.substr(0, word.find('='));
+    const std::string key = word.substr(0, word.find('='));
     const std::string value = word.substr(std::min(key.size() + 1, word.size()));
-    const bool is_size = is_listed(key, "--nnodes --nproc_per_node --nproc-per-node");
-    if (is_size) key = key == "--nnodes" ? "nnodes" : "nproc_per_node";
-    if (i <= program && !is_size) continue;
     const shell::Unknown* const unknown = script.unknowns.whole(word);
     if (is_spread && unknown != nullptr && !unknown->variable.empty()) {
       settings.assumed.push_back(assumption_note(

@@ -127,6 +127,11 @@ void read_named_model(Config& config, const std::string& key, const std::string&
   if (!tune.options.model.empty()) return read_given_model(config, key, name, tune);
   const std::string file = name.ends_with(".json") ? name : name + "/config.json";
   const std::string local = name.empty() ? "" : find_named_path(file, config.file());
+  if (std::error_code failed; !local.empty() && (tune.files.changed(file) ||
+                                                 tune.files.changed(fs::absolute(local, failed))))
+    tune.missing.push_back({.message = "the script may change " + local +
+                                       "; give the file as the run reads it with --model FILE",
+                            .related = {"--model"}});
   if (!local.empty()) return read_model_file(local, config, key, tune);
   if (read_hub_model(config, key, name, tune) || read_logged_model(config, key, tune)) return;
   tune.missing.push_back(
@@ -140,26 +145,6 @@ void read_named_model(Config& config, const std::string& key, const std::string&
 }
 
 }  // namespace
-
-std::string find_named_path(const std::string& path, const std::string& named_in) {
-  std::error_code failed;
-  if (path.empty() || fs::exists(path, failed)) return path;
-  for (fs::path folder = fs::absolute(named_in, failed); folder.has_relative_path();) {
-    folder = folder.parent_path();
-    if (fs::exists(folder / path, failed)) return (folder / path).lexically_normal().string();
-  }
-  return "";
-}
-
-std::string find_moved_file(const std::string& path, const std::string& named_in) {
-  std::error_code failed;
-  for (std::size_t begin = 0; begin < path.size();) {
-    std::string found = find_named_path(path.substr(begin), named_in);
-    if (fs::is_regular_file(found, failed)) return found;
-    begin = std::min(path.find('/', begin), path.size()) + 1;
-  }
-  return "";
-}
 
 void read_base_model(Config& config, const std::string& key, const std::string& name,
                      FineTune& tune) {

@@ -8,6 +8,7 @@
 #include "sim/apps/interop/importers/config.h"
 #include "sim/apps/interop/importers/framework_run.h"
 #include "sim/apps/interop/importers/versions/releases.h"
+#include "sim/apps/interop/shell/named_files.h"
 #include "sim/model/vision_tower.h"
 #include "sim/plan/adapters.h"
 #include "sim/plan/objective.h"
@@ -77,6 +78,7 @@ struct FineTune {
   std::int64_t max_steps = 0;            ///< fixed length of the run in steps; 0: not set
   std::int64_t max_steps_per_epoch = 0;  ///< 0: no limit
   std::int64_t max_samples = 0;  ///< the maximum number of samples per epoch, or 0 for no limit
+  NamedFiles files = {};         ///< the files as the training command sees them
 
   bool has_adapters() const { return adapters.rank > 0; }
   /// Returns the number of GPUs. The --gpus option takes precedence over the imported files. If

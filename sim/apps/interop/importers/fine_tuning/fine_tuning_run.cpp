@@ -405,12 +405,13 @@ Config config_of(const RunFile& file, const std::map<std::string, std::string>& 
   return Config(std::move(settings), file.text);
 }
 
-FrameworkRun read_fine_tuning_run(std::span<const RunFile> files,
+FrameworkRun read_fine_tuning_run(std::span<const RunFile> files, const NamedFiles& named,
                                   std::map<std::string, std::string> replaced,
                                   const FrameworkOptions& options, const Library& library) {
   FineTune tune{.options = options,
                 .library = library,
-                .gpus_per_node = load_topology(options.topology, library).node.gpus};
+                .gpus_per_node = load_topology(options.topology, library).node.gpus,
+                .files = named};
   RunFile training{.format = "", .path = files.front().path, .text = "{}"};
   auto read = read_bare_trainer;
   for (const RunFile& file : files) {

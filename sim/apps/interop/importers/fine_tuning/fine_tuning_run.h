@@ -8,6 +8,7 @@
 
 #include "sim/apps/interop/importers/config.h"
 #include "sim/apps/interop/importers/framework_run.h"
+#include "sim/apps/interop/shell/named_files.h"
 #include "sim/scenario/scenario.h"
 
 namespace stepcast {
@@ -39,8 +40,9 @@ Config config_of(const RunFile& file, const std::map<std::string, std::string>& 
 /// config and one DeepSpeed config. Each override in `replaced` applies to the Accelerate config if
 /// that file has the key, and otherwise to the training config. Throws Error(kUnsupported) for
 /// settings that stepcast does not model, Error(kInput) for invalid settings, and Error(kUsage) if
-/// a missing value must be given with a command-line option.
-FrameworkRun read_fine_tuning_run(std::span<const RunFile> files,
+/// a missing value must be given with a command-line option. `named` finds the further files that
+/// these name.
+FrameworkRun read_fine_tuning_run(std::span<const RunFile> files, const NamedFiles& named,
                                   std::map<std::string, std::string> replaced,
                                   const FrameworkOptions& options, const Library& library);
 

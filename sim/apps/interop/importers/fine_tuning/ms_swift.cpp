@@ -145,9 +145,9 @@ void read_ms_swift(Config& config, FineTune& tune) {
   read_swift_adapters(config, tune);
   read_swift_data(config, tune);
   read_swift_image_limit(config, tune);
-  if (config.has("ENV.NPROC_PER_NODE"))
+  if (config.peek("ENV.NPROC_PER_NODE ENV.NNODES") != nullptr)
     tune.run.num_gpus =
-        config.gpus_of({config.size("ENV.NPROC_PER_NODE"), config.count("ENV.NNODES", 1)});
+        config.gpus_of({config.count("ENV.NPROC_PER_NODE", 1), config.count("ENV.NNODES", 1)});
 
   config.require_one_of("torch_dtype", "bfloat16 float16 float32");
   const std::string dtype = config.word("torch_dtype", "bfloat16");

@@ -1,9 +1,8 @@
 #include "sim/apps/interop/importers/fine_tuning/sharding.h"
 
 #include "sim/apps/interop/importers/deepspeed/deepspeed.h"
-#include "sim/apps/interop/importers/fine_tuning/base_model.h"
 #include "sim/apps/interop/settings/settings.h"
-#include "sim/base/file_io.h"
+#include "sim/base/words.h"
 
 namespace stepcast {
 namespace {
@@ -132,18 +131,14 @@ void read_deepspeed_settings(const FlagList& written, FineTune& tune) {
   settings.raise_problems();
 }
 
-FlagList settings_of_file(const std::string& path) {
-  constexpr std::size_t kMaxShardingBytes = std::size_t{1} << 20;
-  return read_settings(read_text_file(path, kMaxShardingBytes), path, {});
-}
-
 /// Returns the settings of "fsdp_config", which is either a nested section or the path of a
 /// separate file.
 Config fsdp_settings(Config& config, FineTune& tune) {
   if (config.is_used("fsdp_config")) {
     const std::string name = config.word("fsdp_config");
-    if (const std::string path = find_moved_file(name, config.file()); !path.empty())
-      return Config(settings_of_file(path));
+    if (const auto file =
+            tune.files.read(name, config.file(), tune.run.assumed, "--set fsdp_config=FILE"))
+      return Config(read_settings(file->text, file->path, {}));
     tune.missing.push_back({.message = "fsdp_config = \"" + name +
                                        "\" was not found; give its path with " +
                                        "--set fsdp_config=FILE, or null to do without it",
@@ -157,8 +152,8 @@ Config fsdp_settings(Config& config, FineTune& tune) {
 void read_named_deepspeed_file(Config& config, const std::string& key, FineTune& tune) {
   const std::string name = config.word(key);
   if (tune.deepspeed) return read_deepspeed_settings(*tune.deepspeed, tune);
-  if (const std::string path = find_moved_file(name, config.file()); !path.empty())
-    return read_deepspeed_settings(settings_of_file(path), tune);
+  if (const auto file = tune.files.read(name, config.file(), tune.run.assumed))
+    return read_deepspeed_settings(read_settings(file->text, file->path, {}), tune);
   const auto assume_zero = [&](const std::string& origin, const std::string& zero) {
     tune.assume("missing_deepspeed_file", name + ", which is not here, " + origin + ": " + zero,
                 {{"file", name}}, "--with");
@@ -226,8 +221,9 @@ void read_launcher_parallelism(Config& launcher, FrameworkRun& run) {
 void read_launcher(Config& launcher, Config& config, bool shards, FineTune& tune) {
   launcher.reject_keys(key_tables("accelerate").rejected);
   const Distribution type = launcher.choice("distributed_type", kDistributedTypes, "no");
-  tune.run.num_gpus = launcher.count("num_processes", 0);
-  if (is_listed(lower_case(launcher.word("distributed_type")), "no false")) tune.run.num_gpus = 1;
+  launcher.find("num_processes");
+  tune.run.num_gpus =
+      tune.options.num_gpus != 0 ? tune.options.num_gpus : accelerate_processes(launcher);
   const Dtype mixed = launcher.choice("mixed_precision", kMixedPrecisions, "no");
   if (mixed == Dtype::kFp8 || (mixed != Dtype::kFp32 && !tune.precision)) tune.precision = mixed;
   if (launcher.is_used(launcher.first_of("dynamo_config.dynamo_backend dynamo_backend")))
@@ -259,6 +255,25 @@ std::optional<ZeroOfName> zero_of_name(const std::string& path) {
         return ZeroOfName{stage, (has("off") || has("cpu")) && !has("no_off") && !has("nooff") &&
                                      !has("wo_off") && !has("without")};
   return std::nullopt;
+}
+
+std::int64_t accelerate_processes(Config& launcher) {
+  const std::string type = lower_case(launcher.word("distributed_type"));
+  if (is_listed(type, "no false")) return 1;
+  std::int64_t processes = launcher.count("num_processes", 0);
+  const int machines = std::max(number_of<int>(launcher.word("num_machines")).value_or(1), 1);
+  const auto refuse = [&](const std::string& key, const std::string& rule) {
+    launcher.refuse(key, "= " + launcher.word(key) + rule + "; give the number of GPUs with --gpus",
+                    /*unsupported=*/false, {"--gpus"});
+    processes = 0;
+  };
+  if (processes % machines != 0)
+    refuse("num_processes", " must be a multiple of num_machines = " + std::to_string(machines));
+  if (const Flag* const filter = launcher.peek("*clusion_filter");
+      filter != nullptr && machines > 1 && type == "deepspeed" &&
+      launcher.word("deepspeed_config.deepspeed_multinode_launcher") != "standard")
+    refuse(filter->name, " selects the GPUs in place of num_processes");
+  return processes;
 }
 
 void read_trainer_sharding(Config& config, FineTune& tune) {

@@ -13,6 +13,15 @@ struct ZeroOfName {
 /// Guesses the ZeRO stage and offloading from a file name such as "ds_zero3_offload.json".
 std::optional<ZeroOfName> zero_of_name(const std::string& path);
 
+/// The settings that TRL's command passes on to `accelerate launch`.
+inline constexpr std::string_view kTrlLauncherKeys =
+    "num_processes num_machines machine_rank main_process_* mixed_precision gpu_ids rdzv_* "
+    "same_network";
+
+/// Returns the number of processes that Accelerate starts with the settings `launcher`, or 0 if
+/// they give none. Records a problem, and returns 0, if it starts another number than they state.
+std::int64_t accelerate_processes(Config& launcher);
+
 /// Sets the GPU count and the data-parallel strategy of `tune`. Reads the Accelerate config
 /// (`tune.launcher`), the keys `fsdp`, `fsdp_config` and `deepspeed` of `config`, and any DeepSpeed
 /// config that these refer to. The model, batch sizes and precision in `tune` must already be set.

@@ -1,6 +1,7 @@
 // Reads a torchtune configuration. The defaults are those of its recipes and model builders.
 #include "sim/apps/interop/importers/fine_tuning/base_model.h"
 #include "sim/apps/interop/importers/fine_tuning/trainer.h"
+#include "sim/apps/interop/shell/launcher.h"
 #include "sim/base/words.h"
 
 namespace stepcast {
@@ -66,17 +67,14 @@ void read_commented_command(const Config& config, FineTune& tune) {
   const std::size_t begin = config.text().find("tune run ");
   if (begin == std::string::npos || tune.options.num_gpus != 0) return;
   const std::string line = config.text().substr(begin, config.text().find('\n', begin) - begin);
-  const std::vector<std::string> words = split_at(line, " =\r");
-  std::int64_t gpus = 1;
-  bool is_known = line.find("_single_device") != std::string::npos;
-  for (std::size_t i = 0; i + 1 < words.size(); ++i) {
-    if (!is_listed(words[i], "--nnodes --nproc_per_node --nproc-per-node")) continue;
-    const auto value = number_of<std::uint16_t>(words[i + 1]);
-    if (!value || *value == 0 || gpus > 1 << 24) return;
-    gpus *= *value;
-    is_known = true;
-  }
-  if (!is_known) return;
+  shell::Invocation call;
+  for (const std::string& word : split_at(shell::plain_script(line), " "))
+    call.words.push_back({.text = word});
+  const shell::ProcessLaunch launch = shell::read_launcher(call, call.words.size(), {});
+  if (!launch.errors.empty() ||
+      (launch.per_node.value == 0 && line.find("_single_device") == std::string::npos))
+    return;
+  const std::int64_t gpus = launch.nodes.value * std::max<std::int64_t>(launch.per_node.value, 1);
   tune.run.num_gpus = gpus;
   tune.assume(kGpuCountCode,
               "the run has " + std::to_string(gpus) + (gpus == 1 ? " GPU" : " GPUs") +

@@ -7,8 +7,8 @@
 #include "sim/apps/interop/importers/fine_tuning/fine_tuning_run.h"
 #include "sim/apps/interop/importers/fine_tuning/lora_targets.h"
 #include "sim/apps/interop/importers/fine_tuning/rl_methods.h"
+#include "sim/apps/interop/importers/fine_tuning/sharding.h"
 #include "sim/apps/interop/importers/fine_tuning/trainer.h"
-#include "sim/base/file_io.h"
 
 namespace stepcast {
 namespace {
@@ -28,15 +28,24 @@ constexpr ValueRow<std::string_view> kNamedLaunchers[] = {
     {"zero2", R"({"distributed_type": "DEEPSPEED", "deepspeed_config.zero_stage": 2})"},
     {"zero3", R"({"distributed_type": "DEEPSPEED", "deepspeed_config.zero_stage": 3})"}};
 
-/// Reads the file of Accelerate that accelerate_config names, unless --with has given one.
+/// Reads the file of Accelerate that accelerate_config names, unless --with has given one, and
+/// applies the settings that TRL passes on to Accelerate.
 void read_named_launcher(Config& config, FineTune& tune) {
   constexpr const char* kKey = "accelerate_config";
-  if (!config.is_used(kKey) || tune.launcher) return;
-  const std::string path = find_moved_file(config.word(kKey), config.file());
-  const std::string text = path.empty()
-                               ? std::string(config.choice(kKey, kNamedLaunchers, "multi_gpu"))
-                               : read_text_file(path, std::size_t{1} << 20);
-  tune.launcher = config_of({"accelerate", path.empty() ? config.file() : path, text}, {});
+  // A flag of the user's own program may have such a name and another meaning.
+  const auto is_passed_on = [](const Flag& flag) {
+    return is_listed(flag.name, kTrlLauncherKeys) && flag.written_as.empty();
+  };
+  const bool is_named = config.is_used(kKey);
+  if (!tune.launcher && (is_named || std::ranges::any_of(config.all(), is_passed_on))) {
+    const auto file = tune.files.read(config.word(kKey), config.file(), tune.run.assumed);
+    const std::string text =
+        file ? file->text : std::string(config.choice(kKey, kNamedLaunchers, "multi_gpu"));
+    tune.launcher = config_of({"accelerate", file ? file->path : config.file(), text}, {});
+  }
+  for (const Flag& flag : config.all())
+    if (is_passed_on(flag) && config.has(flag.name))
+      tune.launcher->add({.name = flag.name, .values = flag.values});
 }
 
 /// Returns "sft" or "dpo", the TRL trainer for which the config was written. TRL has no key for

@@ -1,13 +1,11 @@
 #include "sim/apps/interop/importers/megatron/megatron_script.h"
 
 #include <algorithm>
-#include <filesystem>
 #include <optional>
 
 #include "sim/apps/interop/importers/megatron/flag_checks.h"
 #include "sim/apps/interop/settings/settings.h"
 #include "sim/apps/interop/shell/script_flags.h"
-#include "sim/base/file_io.h"
 #include "sim/base/plain_text.h"
 
 namespace stepcast {
@@ -136,12 +134,7 @@ FlagList megatron_script_flags(const std::string& text, const std::string& file,
 FlagList megatron_command_flags(const std::vector<std::string>& words,
                                 const std::map<std::string, std::string>& variables,
                                 const std::string& source) {
-  FlagList flags = read_command_flags(words, source, megatron_rules(), variables);
-  std::error_code ignored;
-  if (const std::string path = flags.word("--deepspeed-config");
-      std::filesystem::is_regular_file(path, ignored))
-    flags.config_files[path] = read_text_file(path, std::size_t{1} << 20);
-  return flags;
+  return read_command_flags(words, source, megatron_rules(), variables);
 }
 
 }  // namespace stepcast

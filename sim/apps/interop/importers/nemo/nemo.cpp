@@ -343,7 +343,7 @@ void NemoReader::read_gpus(const FrameworkOptions& options, FrameworkRun& run) {
   if (options.num_gpus != 0 || devices == nullptr || is_listed(devices->values.front(), "-1 auto"))
     return;
   const std::int64_t per_node =
-      devices->values.size() > 1 ? std::ssize(devices->values) : config_.size(devices_key);
+      devices->is_list ? std::ssize(devices->values) : config_.size(devices_key);
   run.num_gpus = config_.gpus_of({per_node, config_.count(kNodes, 1)});
   if (has_nodes) return;
   const Plan& plan = run.plan;

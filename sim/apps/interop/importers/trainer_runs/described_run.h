@@ -30,6 +30,8 @@ struct DescribedRun {
   bool lacks_arguments = false;
   std::vector<Problem> gpu_problems = {};  ///< why the number of GPUs could not be determined
   std::int64_t threads = 0;                ///< Traits::omp_num_threads
+  std::int64_t nodes = 0;                  ///< the number of nodes of the launcher; 0: unknown
+  NamedFiles named = {};                   ///< finds the files that `files` name
 };
 
 }  // namespace stepcast

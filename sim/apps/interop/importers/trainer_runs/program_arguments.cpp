@@ -2,13 +2,11 @@
 
 #include <filesystem>
 
-#include "sim/apps/interop/importers/fine_tuning/base_model.h"
 #include "sim/apps/interop/importers/fine_tuning/custom_program.h"
 #include "sim/apps/interop/importers/fine_tuning/rl_methods.h"
 #include "sim/apps/interop/importers/fine_tuning/trainer.h"
 #include "sim/apps/interop/importers/recognise.h"
 #include "sim/apps/interop/importers/trainer_runs/python_source.h"
-#include "sim/base/file_io.h"
 #include "sim/base/words.h"
 
 namespace stepcast {
@@ -34,27 +32,34 @@ constexpr std::string_view kOtherHeads =
 
 constexpr std::string_view kArgumentModules = "args argument arguments params *_args *_arguments";
 
-/// Returns the path of the Python program or module `name`, or "" if it is not found. The search
-/// starts from `named_in`, the file that refers to it.
-std::string find_python_file(std::string name, const std::string& named_in) {
+/// Returns the file name of the Python program or module `name`.
+std::string python_file_name(std::string name) {
   if (!name.ends_with(".py")) {
     std::ranges::replace(name, '.', '/');
     name += ".py";
   }
-  return find_moved_file(name, named_in);
+  return name;
 }
 
 class TrainingProgram {
  public:
-  TrainingProgram(const TrainingCommand& command, const std::string& script)
+  TrainingProgram(const TrainingCommand& command, const std::string& script,
+                  std::vector<Note>& assumed)
       : name_(std::filesystem::path(command.program).filename()) {
-    const std::string path = find_python_file(command.program, script);
-    if (path.empty()) return;
-    code_ = python_code(read_text_file(path, kMaxRunFileBytes));
+    const auto program = command.files.find(python_file_name(command.program), script);
+    if (!program) return;
+    if (!program->why_unknown.empty())
+      leave_out(assumed, "the settings in the code of " + name_ +
+                             ", which is unknown: " + program->why_unknown);
+    else if (program->is_substitute)
+      assumed.push_back(assumption_note("configuration_file",
+                                        command.program + " is the file " + program->path,
+                                        {{"name", command.program}, {"file", program->path}}));
+    code_ = python_code(program->text);
     for (const std::string& module : imported_modules(code_))
       if (is_listed(module.substr(module.rfind('.') + 1), kArgumentModules))
-        if (const std::string file = find_python_file(module, path); !file.empty())
-          imported_ += python_code(read_text_file(file, kMaxRunFileBytes)) + "\n";
+        if (const auto file = command.files.find(python_file_name(module), program->path))
+          imported_ += python_code(file->text) + "\n";
   }
 
   const std::string& name() const { return name_; }
@@ -265,19 +270,15 @@ std::optional<RunFile> take_config_file(const TrainingCommand& command, const st
     return file;
   }
   if (command.config_file.empty()) return std::nullopt;
-  const std::string path = find_moved_file(command.config_file, script);
-  if (path.empty())
+  const auto named = command.files.read(command.config_file, script, run.assumed);
+  if (!named)
     throw Error(ErrorKind::kUsage, {{.file = script,
                                      .line = command.line,
                                      .message = "the configuration " + command.config_file +
                                                 " was not found; add it with --with FILE",
                                      .related = {"--with"}}});
-  if (!path.ends_with(std::filesystem::path(command.config_file).lexically_normal().string()))
-    run.assumed.push_back(assumption_note(
-        "configuration_file",
-        command.config_file + " is the file " + path + "; --with FILE gives another",
-        {{"name", command.config_file}, {"file", path}}, "--with"));
-  RunFile file{.format = "", .path = path, .text = read_text_file(path, kMaxRunFileBytes)};
+  const std::string& path = named->path;
+  RunFile file{.format = "", .path = path, .text = named->text};
   file.format = format_of(file.text, path);
   if (is_swift_program(command.program)) file.format = "ms-swift";
   if (file.format.empty() && command.program.starts_with("trl ")) file.format = "trl";
@@ -295,7 +296,7 @@ std::optional<RunFile> take_config_file(const TrainingCommand& command, const st
 
 void add_training_file(const TrainingCommand& command, const std::string& script,
                        const std::map<std::string, std::string>& settings, DescribedRun& run) {
-  const TrainingProgram program(command, script);
+  const TrainingProgram program(command, script, run.assumed);
   reject_other_heads(program, command, script);
   const std::optional<RunFile> config = take_config_file(command, script, run);
   RunFile file = config.value_or(RunFile{.format = "", .path = script, .text = "{}"});

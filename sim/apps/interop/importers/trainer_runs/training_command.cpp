@@ -7,7 +7,6 @@
 #include "sim/apps/interop/settings/setting_list.h"
 #include "sim/apps/interop/settings/settings.h"
 #include "sim/apps/interop/shell/command_flags.h"
-#include "sim/apps/interop/shell/hostfile.h"
 #include "sim/apps/interop/shell/script.h"
 #include "sim/apps/interop/shell/slurm.h"
 #include "sim/base/plain_text.h"
@@ -20,10 +19,7 @@ constexpr const char* kBatchSizeFlag = "--per-device-train-batch-size";
 /// The flags that identify a command as a training command.
 constexpr std::string_view kTrainingFlags =
     "--per-device-train-batch-size --gradient-accumulation-steps --num-train-epochs --do-train";
-constexpr std::string_view kTrainingTools = "trl llamafactory-cli lmf axolotl tune swift";
 constexpr std::string_view kTrainingVerbs = "train run sft pt rlhf dpo grpo rloo kto reward";
-constexpr std::string_view kProcessLaunchers =
-    "torchrun deepspeed accelerate torch.distributed.* accelerate.commands.launch mpirun mpiexec";
 constexpr std::string_view kConfigKeys = "config config_file config_path";
 /// Arguments that affect the prediction, although they match a pattern in the lists of ignorable
 /// ("harmless") keys.
@@ -70,15 +66,21 @@ bool has_program(std::span<const shell::Field> words, std::string_view names) {
   });
 }
 
+bool has_process_launcher(std::span<const shell::Field> words) {
+  return std::ranges::any_of(words, [](const shell::Field& word) {
+    return shell::launcher_named(word.text) != shell::LauncherKind::kNone;
+  });
+}
+
 /// Returns the index in `words` of the training program: a Python file, a module after -m, or a
 /// subcommand such as "sft" in "trl sft". Returns words.size() if there is none.
 std::size_t index_of_program(const shell::Fields& words) {
   for (std::size_t i = 1; i < words.size(); ++i) {
     const std::string& word = words[i].text;
     const std::string_view before = shell::base_name(words[i - 1].text);
-    if ((is_listed(before, kTrainingTools) && is_listed(word, kTrainingVerbs)) ||
+    if ((is_listed(before, shell::kTrainingTools) && is_listed(word, kTrainingVerbs)) ||
         (word.ends_with(".py") && !word.starts_with('-')) ||
-        (is_one_of(before, {"-m", "--module"}) && !is_listed(word, kProcessLaunchers) &&
+        (is_one_of(before, {"-m", "--module"}) && !has_process_launcher({&words[i], 1}) &&
          !word.starts_with('-') && !is_listed(word, "llamafactory.cli")) ||
         (before == "llamafactory.cli" && word == "train"))
       return i;
@@ -104,7 +106,7 @@ bool is_training_call(const shell::Invocation& call, const shell::Unknowns& unkn
   return std::ranges::any_of(
              split_at(kTrainingFlags, " "),
              [&](const std::string& flag) { return shell::has_flag(unknowns, arguments, flag); }) ||
-         (has_program(std::span(words).first(program), kProcessLaunchers) &&
+         (has_process_launcher(std::span(words).first(program)) &&
           has_program(std::span(words).subspan(program), "*.yaml *.yml"));
 }
 
@@ -132,33 +134,15 @@ void add_argument(const std::string& key, const Flag& flag, const std::string& f
   arguments.push_back(std::move(argument));
 }
 
-/// Converts the "--name value" options among the shell arguments `words` into settings. A value
-/// that could not be evaluated is kept as written, such as "$NUM_GPUS".
-std::vector<Flag> options_among(std::span<const shell::Field> words,
-                                const shell::Unknowns& unknowns) {
-  std::vector<Flag> options;
-  for (std::size_t i = 0; i < words.size(); ++i) {
-    const std::string text = unknowns.shown(words[i].text), flag = shell::flag_name(text);
-    if (flag.empty()) continue;
-    std::string value = "true";
-    if (flag.size() < text.size())
-      value = text.substr(flag.size() + 1);
-    else if (i + 1 < words.size() && !words[i + 1].text.starts_with('-'))
-      value = unknowns.shown(words[++i].text);
-    options.push_back({.name = key_of_flag(flag), .values = {value}, .line = words[i].line});
-  }
-  return options;
-}
-
 /// Parses one invocation of a training program in a shell script into a TrainingCommand.
 class TrainingCallReader {
  public:
-  TrainingCallReader(const shell::Invocation& call, const shell::EvaluatedScript& script,
+  TrainingCallReader(shell::Invocation call, const shell::EvaluatedScript& script,
                      const std::string& file)
-      : call_(call),
+      : call_(std::move(call)),
         script_(script),
         file_(file),
-        words_(call.words),
+        words_(call_.words),
         program_(index_of_program(words_)) {}
 
   /// Parses the command. `settings` override its arguments. Shell arguments that could not be
@@ -166,32 +150,34 @@ class TrainingCallReader {
   TrainingCommand read(const std::map<std::string, std::string>& settings,
                        std::vector<Problem>& problems) && {
     command_.line = call_.line;
-    command_.folder = call_.folder;
+    command_.files = call_.files;
     command_.program = shown(program_);
     const bool is_tool = is_listed(command_.program, kTrainingVerbs);
     if (is_tool)
       command_.program =
           std::string(shell::base_name(words_[program_ - 1].text)) + " " + command_.program;
     if (command_.program == "tune run") move_past_recipe();
-    const bool has_launcher = has_program(std::span(words_).first(program_), kProcessLaunchers);
-    command_.is_one_process = !has_launcher && !is_tool;
-    take_accelerate_options();
+    if (is_tool) insert_launcher(launcher_of_tool());
     take_positional_arguments();
     words_[program_].text = "train.py";
     for (const auto& [key, value] : settings) words_.push_back({.text = "--" + key + "=0"});
-    shell::CommandFlags flags = shell::read_command(words_, script_.unknowns,
+    shell::CommandFlags flags = shell::read_command(call_, script_.unknowns,
                                                     {.marker = kBatchSizeFlag,
                                                      .is_harmless = is_harmless_argument,
                                                      .takes_any_value = takes_any_argument,
                                                      .reject_other_runs = nullptr},
                                                     settings.size());
-    if (!shell::add_hostfile_gpus(call_, script_.unknowns, flags))
-      command_.gpu_problems = std::exchange(flags.gpu_problems, {});
+    shell::ProcessLaunch& launch = command_.launch = std::move(flags.launch);
+    command_.is_one_process =
+        launch.kind == shell::LauncherKind::kNone && !launch.per_node.is_stated() &&
+        (!is_tool || has_program(std::span(words_).first(program_), "python"));
+    std::ranges::move(flags.gpu_problems, std::back_inserter(launch.unknown_counts));
     std::ranges::move(flags.problems, std::back_inserter(problems));
     std::ranges::move(flags.stray_words, std::back_inserter(command_.assumed));
     for (const Flag& flag : flags.flags)
       if (flag.line > 0) read_flag(flag);
-    read_environment(flags);
+    read_environment();
+    count_processes();
     return std::move(command_);
   }
 
@@ -212,18 +198,58 @@ class TrainingCallReader {
       return;
     words_[program_].text = "torchrun";
     program_ = static_cast<std::size_t>(config - words_.begin()) - 1;
-    if (shown(program_).find("single_device") != std::string::npos) command_.processes = 1;
   }
 
-  void take_accelerate_options() {
-    const auto first = std::ranges::find_if(words_, [](const shell::Field& word) {
-      return is_listed(shell::base_name(word.text), "accelerate accelerate.commands.launch");
-    });
-    const auto program = words_.begin() + static_cast<std::ptrdiff_t>(program_);
-    if (first >= program) return;
-    command_.accelerate_options = options_among({first, program}, script_.unknowns);
-    words_.erase(words_.begin(), program);
-    program_ = 0;
+  /// Returns the command line with which a framework's own command starts its processes, or no
+  /// words if it uses all visible GPUs.
+  shell::Fields launcher_of_tool() {
+    if (command_.program.starts_with("axolotl ")) return take_axolotl_launcher();
+    const bool is_factory = is_listed(command_.program, "llamafactory* lmf*");
+    if (!is_factory && !is_swift_tool()) return {};
+    std::string nodes = call_.variable("NNODES"), per_node = call_.variable("NPROC_PER_NODE");
+    const std::string visible = call_.variable("CUDA_VISIBLE_DEVICES");
+    if (is_factory
+            ? number_of<int>(visible) && is_one_of(call_.variable("FORCE_TORCHRUN"), {"", "0"})
+            : nodes.empty() && per_node.empty())
+      return {{"python"}};
+    if (is_factory && per_node.empty()) per_node = "gpu";
+    if (is_factory && !call_.variable("RDZV_ID").empty() && !call_.variable("MAX_NNODES").empty())
+      nodes = call_.variable("MIN_NNODES") + ":" + call_.variable("MAX_NNODES");
+    shell::Fields launcher = {{"torchrun"}};
+    if (!nodes.empty()) launcher.push_back({"--nnodes=" + nodes, call_.line});
+    if (!per_node.empty()) launcher.push_back({"--nproc_per_node=" + per_node, call_.line});
+    return launcher;
+  }
+
+  /// Removes "--launcher NAME" and "-- OPTIONS" from Axolotl's arguments, and returns NAME OPTIONS.
+  shell::Fields take_axolotl_launcher() {
+    const auto first = words_.begin() + static_cast<std::ptrdiff_t>(program_);
+    const auto dashes = std::ranges::find(first, words_.end(), "--", &shell::Field::text);
+    shell::Fields launcher(dashes, words_.end());
+    words_.erase(dashes, words_.end());
+    if (!launcher.empty()) launcher[0].text = "accelerate";
+    for (auto at = first; at != words_.end(); ++at) {
+      if (shell::flag_name(at->text) != "--launcher") continue;
+      const auto value = at->text == "--launcher" && at + 1 != words_.end() ? at + 1 : at;
+      const std::string name = value->text.substr(value->text.find('=') + 1);
+      if (!is_one_of(name, {"accelerate", "torchrun", "python"})) break;
+      launcher.resize(std::max<std::size_t>(launcher.size(), 1));
+      launcher[0].text = name;
+      words_.erase(at, value + 1);
+      break;
+    }
+    return launcher;
+  }
+
+  /// Puts `launcher` in place of the framework's command, unless a launcher starts that command.
+  void insert_launcher(const shell::Fields& launcher) {
+    const shell::LauncherKind outer = shell::read_launcher(call_, program_, script_.unknowns).kind;
+    if (launcher.empty() ||
+        (outer != shell::LauncherKind::kNone && outer != shell::LauncherKind::kMpi))
+      return;
+    const auto tool = words_.erase(words_.begin() + static_cast<std::ptrdiff_t>(program_) - 1);
+    words_.insert(tool, launcher.begin(), launcher.end());
+    program_ += launcher.size() - 1;
   }
 
   /// Moves the program's positional arguments, which are the config file and any key=value
@@ -259,32 +285,29 @@ class TrainingCallReader {
     const std::string key = key_of_flag(flag.name);
     const std::string value = flag.values.empty() ? "" : flag.values.front();
     flag.written_as = "--" + key;
-    if (key == "nnodes")
-      command_.nodes = count_in(value);
-    else if (key == "nproc_per_node")
-      command_.processes_per_node = count_in(value);
-    else if (key == "world_size")
-      command_.processes = count_in(value);
-    else if (is_listed(key, kConfigKeys) && (is_yaml_name(value) || command_.program == "tune run"))
+    // Without a launcher, a program that takes a size presumably starts its processes itself.
+    if (is_one_of(key, {"nnodes", "nproc_per_node", "world_size"})) {
+      if (key == "world_size" && command_.launch.kind == shell::LauncherKind::kNone)
+        command_.launch.processes.value = count_in(value);
+      return;
+    }
+    const bool is_launchers = key == "config_file" && command_.program.starts_with("trl ");
+    if (is_listed(key, kConfigKeys) && !is_launchers &&
+        (is_yaml_name(value) || command_.program == "tune run"))
       command_.config_file = value;
     else if (key != kProgramFlag)
       add_argument(key, flag, file_, command_.arguments);
   }
 
-  void read_environment(const shell::CommandFlags& flags) {
+  void read_environment() {
     const auto variable = [&](const char* name) {
       return call_.environment.contains(name) ? call_.environment.at(name) : "";
     };
-    command_.visible_gpus = std::ssize(split_at(variable("CUDA_VISIBLE_DEVICES"), ", "));
     // Unlike torchrun, DeepSpeed's launcher leaves all cores to each rank.
     constexpr std::int64_t kAllCores = 1024;
     command_.threads = std::min(count_in(variable("OMP_NUM_THREADS")), kAllCores);
-    const auto launcher = std::span(call_.words).first(index_of_program(call_.words));
-    if (command_.threads == 0 && has_program(launcher, "deepspeed")) command_.threads = kAllCores;
-    if (is_listed(command_.program, "llamafactory* lmf*") || is_swift_tool()) {
-      command_.nodes = count_in(variable("NNODES"));
-      command_.processes_per_node = count_in(variable("NPROC_PER_NODE"));
-    }
+    if (command_.threads == 0 && command_.launch.kind == shell::LauncherKind::kDeepspeed)
+      command_.threads = kAllCores;
     if (is_swift_program(command_.program))
       for (const char* name : {"MAX_PIXELS", "IMAGE_MAX_TOKEN_NUM", "CELOSS_PARALLEL_SIZE"})
         if (!variable(name).empty())
@@ -293,15 +316,33 @@ class TrainingCallReader {
                                         .line = call_.line,
                                         .written_as = name});
     leave_out_variables(command_.assumed, call_.environment);
+  }
+
+  /// Completes the launcher's counts with those of Slurm, and names those that stay unknown.
+  void count_processes() {
+    shell::ProcessLaunch& launch = command_.launch;
     FlagList slurm(file_, {});
     slurm.environment = call_.environment;
     shell::add_slurm_gpus(command_.is_one_process, slurm);
-    if (slurm.has("--world-size")) command_.processes = count_in(slurm.word("--world-size"));
-    if (command_.visible_gpus == 0)
-      command_.visible_gpus = count_in(variable("SLURM_GPUS_ON_NODE"));
-    if (command_.nodes == 0 && has_program(call_.words, "srun"))
-      command_.nodes = count_in(variable("SLURM_NNODES"));
-    for (const Problem& problem : flags.gpu_problems)
+    if (slurm.has("--world-size")) launch.processes.value = count_in(slurm.word("--world-size"));
+    if (launch.visible_gpus == 0)
+      launch.visible_gpus = count_in(call_.variable("SLURM_GPUS_ON_NODE"));
+    const std::int64_t nodes =
+        has_program(words_, "srun") ? count_in(call_.variable("SLURM_NNODES")) : 0;
+    if (launch.kind == shell::LauncherKind::kTorchrun && launch.nodes.is_default() &&
+        (nodes > 1 || launch.may_have_nodes))
+      launch.unknown_counts.push_back(
+          {.line = call_.line, .message = "the launcher is not given the number of nodes"});
+    else if (nodes > 0 && !launch.nodes.is_stated())
+      launch.nodes.value = nodes;
+    // ms-swift splits the model if each process sees at least two GPUs.
+    const std::int64_t local = command_.is_one_process ? 1 : launch.per_node.value;
+    if (is_swift_tool() && local > 0 && launch.visible_gpus >= 2 * local)
+      command_.arguments.push_back({.name = "device_map",
+                                    .values = {"auto"},
+                                    .line = call_.line,
+                                    .written_as = "CUDA_VISIBLE_DEVICES"});
+    for (const Problem& problem : launch.problems())
       command_.assumed.push_back(
           assumption_note(kGpuCountCode,
                           "line " + std::to_string(problem.line) +
@@ -309,10 +350,10 @@ class TrainingCallReader {
                           {{"line", std::to_string(problem.line)}}, "--gpus"));
   }
 
-  const shell::Invocation& call_;
+  shell::Invocation call_;
   const shell::EvaluatedScript& script_;
   const std::string& file_;
-  shell::Fields words_;
+  shell::Fields& words_;  ///< the words of `call_`
   std::size_t program_;
   TrainingCommand command_;
 };
@@ -323,8 +364,8 @@ shell::Invocation without_submitter(shell::Invocation call) {
   shell::Fields& words = call.words;
   const auto dashes = std::ranges::find(words, "--", &shell::Field::text);
   if (dashes != words.end() && has_program({words.begin(), dashes}, "*.py") &&
-      (has_program({dashes, words.end()}, kProcessLaunchers) ||
-       has_program({dashes, words.end()}, kTrainingTools) ||
+      (has_process_launcher({dashes, words.end()}) ||
+       has_program({dashes, words.end()}, shell::kTrainingTools) ||
        has_program({dashes, words.end()}, "python python3")))
     words.erase(words.begin(), dashes + 1);
   return call;
@@ -343,15 +384,20 @@ std::vector<shell::Invocation> training_calls(const shell::EvaluatedScript& scri
 /// run.
 std::string identity_of(const TrainingCommand& command) {
   std::string identity = command.program + " " + command.config_file + " " +
-                         std::to_string(command.processes) + " " + std::to_string(command.nodes) +
-                         " " + std::to_string(command.processes_per_node);
+                         std::to_string(command.launch.processes.value) + " " +
+                         std::to_string(command.launch.nodes.value) + " " +
+                         std::to_string(command.launch.per_node.value);
   const auto add = [&](const std::vector<Flag>& flags) {
     for (const Flag& flag : flags)
       if (!is_harmless_argument(flag.name))
         for (const std::string& value : flag.values) identity += "\n" + flag.name + "=" + value;
   };
   add(command.arguments);
-  add(command.accelerate_options.value_or(std::vector<Flag>()));
+  if (command.launch.kind == shell::LauncherKind::kAccelerate) add(command.launch.options);
+  for (const auto& [path, file] : command.files.written)
+    if (is_listed(path, "*.json *.yaml *.yml") &&
+        identity.find(shell::base_name(path)) != std::string::npos)
+      identity += "\n" + file.text;
   return identity;
 }
 
@@ -377,21 +423,6 @@ shell::EvaluatedScript evaluated_for_training(const std::string& text, const std
 [[noreturn]] void reject_script(const std::string& file, std::vector<Problem> problems) {
   for (Problem& problem : problems) problem.file = file;
   throw Error(ErrorKind::kInput, std::move(problems));
-}
-
-/// Decides whether an ms-swift command runs in one process, and whether it splits the model across
-/// GPUs (device_map=auto). ms-swift starts NPROC_PER_NODE processes, or one if that variable is
-/// unset, and splits the model if there are at least two visible GPUs per process. If the script
-/// sets NPROC_PER_NODE to a value that cannot be evaluated, the process count stays unknown.
-void settle_swift_processes(std::string_view script, TrainingCommand& command) {
-  if (command.processes_per_node == 0)
-    command.is_one_process = !has_code(script, "NPROC_PER_NODE=");
-  const std::int64_t processes = command.is_one_process ? 1 : command.processes_per_node;
-  if (processes > 0 && command.visible_gpus >= 2 * processes)
-    command.arguments.push_back({.name = "device_map",
-                                 .values = {"auto"},
-                                 .line = command.line,
-                                 .written_as = "CUDA_VISIBLE_DEVICES"});
 }
 
 /// Throws if a command in the script starts with a flag and has flags that affect the prediction.
@@ -485,7 +516,6 @@ TrainingCommand find_training_command(const std::string& text, const std::string
                                        std::to_string(runs.size()) + ", the runs of " + file);
   Candidate& run = runs[number - 1];
   if (!run.problems.empty()) reject_script(file, std::move(run.problems));
-  if (run.command.program.starts_with("swift ")) settle_swift_processes(text, run.command);
   std::vector<Note>& assumed = run.command.assumed;
   assumed.insert(assumed.begin(), script.assumed.begin(), script.assumed.end());
   if (runs.size() > 1)

@@ -4,12 +4,12 @@
 
 #include <cstdint>
 #include <map>
-#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "sim/apps/interop/settings/flag_list.h"
+#include "sim/apps/interop/shell/launcher.h"
 #include "sim/base/messages/note.h"
 
 namespace stepcast {
@@ -21,17 +21,11 @@ struct TrainingCommand {
   std::string program = {};      ///< a Python file or module, or a CLI subcommand such as "trl sft"
   std::string config_file = {};  ///< the YAML file that has further arguments, if there is one
   std::vector<Flag> arguments = {};
-  /// The options of `accelerate launch`. Unset if the command does not use that launcher.
-  std::optional<std::vector<Flag>> accelerate_options = {};
-  bool is_one_process = false;  ///< true if no launcher such as torchrun starts more processes
-  /// The process and node counts passed to the launcher. Each is 0 if the command does not give it.
-  std::int64_t processes = 0, nodes = 0, processes_per_node = 0;
-  std::int64_t visible_gpus = 0;   ///< number of GPUs in CUDA_VISIBLE_DEVICES; 0: all
+  shell::ProcessLaunch launch = {};
+  bool is_one_process = false;     ///< true if no launcher such as torchrun starts more processes
   std::vector<Note> assumed = {};  ///< the assumptions and omissions
-  /// Why the number of GPUs of a multi-node run could not be determined.
-  std::vector<Problem> gpu_problems = {};
-  std::int64_t threads = 0;  ///< Traits::omp_num_threads
-  std::string folder = {};   ///< the working directory set by `cd`, if any
+  std::int64_t threads = 0;        ///< Traits::omp_num_threads
+  NamedFiles files = {};
 };
 
 /// Returns whether `program`, a value of TrainingCommand::program, is an entry point of ms-swift.

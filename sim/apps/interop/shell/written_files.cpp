@@ -1,0 +1,128 @@
+// Tracks the files that a script writes or may change. Each is an internal variable, so that
+// branches and loops merge files as they merge variables.
+#include <algorithm>
+#include <filesystem>
+
+#include "sim/apps/interop/shell/interpreter.h"
+#include "sim/base/plain_text.h"
+#include "sim/base/words.h"
+
+namespace stepcast::shell {
+namespace {
+
+/// Programs that change none of the files that they name, unless they edit in place.
+constexpr std::string_view kReadingPrograms =
+    "*awk basename cat chmod cmp cut diff dirname du echo *grep head jq ls *sum printf readlink "
+    "realpath sed stat tail touch uniq wc yq";
+
+bool edits_in_place(const Fields& words) {
+  bool has_editor = false;
+  for (const Field& word : words) {
+    if (has_editor && is_listed(word.text, "-i* -Ei* -ri* -ni* -zi* -pi* -0pi* -yi --in*place*"))
+      return true;
+    has_editor |= is_listed(base_name(word.text), "sed gsed perl yq *awk");
+  }
+  return false;
+}
+
+/// Returns `path` with `*` in place of each unknown part.
+std::string with_wildcards(std::string path) {
+  for (std::size_t at; (at = path.find(kMarkerBegin)) != std::string::npos;)
+    path.replace(at, path.find(kMarkerEnd, at) + 1 - at, "*");
+  return path;
+}
+
+}  // namespace
+
+std::string Interpreter::file_variable(const std::string& path) {
+  if (path.starts_with(kMarkerBegin) || path.starts_with('*'))
+    return "> " + std::filesystem::path(path).lexically_normal().string();
+  return "> " + absolute(path);
+}
+
+bool Interpreter::has_file(const std::string& path) {
+  std::error_code failed;
+  budget_.spend(Budget::kEntry * 8);
+  return environment_.find(file_variable(path)) != nullptr ||
+         std::filesystem::is_regular_file(absolute(path), failed) ||
+         std::filesystem::is_regular_file(find_named_path(path, path_), failed);
+}
+
+void Interpreter::write_file(const std::string& path, std::string text, bool appends) {
+  if (is_one_of(path, {"/dev/null", "2"})) return;
+  const std::string name = file_variable(path);
+  if (appends && environment_.find(name) == nullptr &&
+      (has_file(path) || is_listed(path, "*.yaml *.yml")))
+    text = environment_.unknown("", "--", environment_.here() + " appends to it");
+  else if (appends)
+    text.insert(0, environment_.text(name));
+  environment_.store(name, std::move(text));
+}
+
+void Interpreter::change_files(const Fields& words, const std::string& program) {
+  const std::string_view name = base_name(words[0].text);
+  const auto forget = [&](const std::string& path) {
+    write_file(path, environment_.unknown("", "--", program + " may change it"), false);
+  };
+  std::vector<std::string> operands;
+  for (std::size_t i = 1; i < words.size(); ++i)
+    if (!words[i].text.starts_with('-')) operands.push_back(words[i].text);
+  const bool edits = edits_in_place(words);
+  if (name == "tee") {
+    for (const std::string& path : operands)
+      write_file(path, input_, /*appends=*/operands.size() + 1 < words.size());
+  } else if (name == "rm") {
+    for (const std::string& path : operands)
+      if (has_file(path)) write_file(path, "", false);
+  } else if (is_listed(name, "cp mv ln rsync scp install")) {
+    // A new copy under the same name needs no record: the original becomes its substitute.
+    for (std::size_t i = 0; i + 1 < operands.size(); ++i) {
+      const std::string& target = operands.back();
+      const std::string file(base_name(operands[i]));
+      if (has_file(target) || base_name(target) != file) forget(target);
+      if (has_file(target + "/" + file)) forget(target + "/" + file);
+    }
+  } else if (edits || !is_listed(name, kReadingPrograms)) {
+    // An edit of "$DIR/a.yaml" or of "*.yaml" may change any file that matches.
+    if (edits && (!is_known(words.back().text) || is_listed(name, "find xargs"))) {
+      const std::string last = is_listed(name, "find xargs") ? "*" : words.back().text;
+      const std::string shown = environment_.unknowns.shown(last);
+      const std::string pattern =
+          "*/" + std::string(base_name(
+                     shown.find('$') == std::string::npos ? shown : with_wildcards(last)));
+      for (const auto& entry : state().variables)
+        if (matches_pattern(entry.first, "> " + pattern)) forget(entry.first.substr(2));
+      forget(pattern);
+    }
+    // Inline code, as in python -c, names its files between quotes.
+    std::ranges::move(split_at(joined(words, 1) + " " + input_, " \t\n\"'=,;()"),
+                      std::back_inserter(operands));
+    for (const std::string& path : operands) {
+      const bool is_config = is_listed(path, "*.json *.yaml *.yml");
+      if (is_config || (edits ? has_file(path) : environment_.find(file_variable(path)) != nullptr))
+        forget(path);
+    }
+  }
+}
+
+NamedFiles Interpreter::named_files() {
+  NamedFiles files{.folder = absolute("."), .follows_cd = !working_folder().empty()};
+  for (const auto& [name, variable] : state().variables) {
+    if (!name.starts_with("> ")) continue;
+    const std::string path = environment_.unknowns.shown(name.substr(2));
+    std::string text = joined(variable.values);
+    budget_.spend(Budget::kEntry + path.size() + text.size());
+    if (is_known(text)) {
+      files.written[path] = {.path = path, .text = std::move(text)};
+      continue;
+    }
+    const Unknown& cause = *environment_.unknowns.in(text).front();
+    files.written[path] = {
+        .path = path,
+        .why_unknown = (cause.reason.empty() ? "the script may change it" : cause.reason) +
+                       (cause.setting.empty() ? "" : " (--set " + cause.setting + "=VALUE)")};
+  }
+  return files;
+}
+
+}  // namespace stepcast::shell
