@@ -1,0 +1,135 @@
+"""Tests what imports make of a script's launcher, and of the files that the script names.
+
+tests/oracles/launcher_parsers.py records the answers of the real launchers.
+"""
+import collections
+import json
+import os
+import pathlib
+import re
+import subprocess
+import tempfile
+import unittest
+from typing import Any
+
+PROGRAM = os.environ["STEPCAST_BINARY"]
+RECORD = pathlib.Path(__file__).resolve().parents[1] / "frameworks" / "launchers.json"
+TRAINER = " sft.py --model_name_or_path Qwen/Qwen3-8B --bf16 --max_length 64 --per_device_train_batch_size 1"
+MEGATRON = (" pretrain_gpt.py --num-layers 2 --hidden-size 256 --num-attention-heads 4 --seq-length 64 --bf16"
+            " --vocab-size 1024 --micro-batch-size 1")
+SWIFT = " swift sft --model Qwen/Qwen3-8B --max_length 64"
+ZERO = "\ntorchrun --nproc_per_node 8" + TRAINER + " --deepspeed "
+STAGE_3 = """echo '{"zero_optimization": {"stage": 3}}'"""
+FILES = {"ds.json": '{"zero_optimization": {"stage": 1}}', "sub/ds.json": '{"zero_optimization": {"stage": 2}}',
+         "factory.yaml": "model_name_or_path: Qwen/Qwen3-8B\nfinetuning_type: lora\ndeepspeed: ds.json\n",
+         "axolotl.yml": "base_model: Qwen/Qwen3-8B\nsequence_len: 64\nmicro_batch_size: 1\n",
+         "swift.yaml": "model: Qwen/Qwen3-8B\ntuner_type: lora\nENV: {NPROC_PER_NODE: 8}\n",
+         "trl.yaml": "model_name_or_path: Qwen/Qwen3-8B\nper_device_train_batch_size: 1\nnum_processes: 4\n"
+                     "accelerate_config: zero2\n",
+         "nemo.yaml": "trainer: {devices: [3], num_nodes: 1}\nmodel: {num_layers: 2, hidden_size: 256, "
+                      "num_attention_heads: 4, encoder_seq_length: 64, micro_batch_size: 1, global_batch_size: 3, "
+                      "override_vocab_size: 1024}\n"}
+
+
+class Launchers(unittest.TestCase):
+    def setUp(self) -> None:
+        folder = tempfile.TemporaryDirectory()
+        self.addCleanup(folder.cleanup)
+        self.folder = pathlib.Path(folder.name)
+        (self.folder / "sub").mkdir()
+        self.record = json.loads(RECORD.read_text())
+        for name, text in {**FILES, **self.record["files"]}.items():
+            (self.folder / name).write_text(text)
+
+    def run_import(self, script: str, options: str = "") -> "subprocess.CompletedProcess[str]":
+        """Imports a script's text, or one of FILES."""
+        (self.folder / "run.sh").write_text(script + "\n")
+        line = f"import auto {script if script in FILES else 'run.sh'} --topology dgx-h100 -o - {options}"
+        return subprocess.run([PROGRAM, *line.split()], cwd=self.folder, capture_output=True, text=True)
+
+    def scenario(self, script: str, options: str = "") -> Any:
+        run = self.run_import(script, options)
+        self.assertEqual(run.returncode, 0, script + "\n" + run.stderr)
+        return json.loads(run.stdout)
+
+    def assert_says(self, script: str, code: int, words: str) -> None:
+        run = self.run_import(script)
+        self.assertEqual((run.returncode, words in run.stderr), (code, True), script + "\n" + run.stderr)
+
+    def test_command_lines_have_the_size_that_the_real_launcher_starts(self) -> None:
+        for program, stride, most_refused in ((TRAINER, 1, 24), (MEGATRON, 5, 26)):
+            verdicts = collections.defaultdict(list)
+            for command, gpus, nodes in self.record["cases"][::stride]:
+                run = self.run_import(command + program)
+                if run.returncode != 0:
+                    self.assertIn(run.returncode, (2, 3), run.stderr)
+                    verdicts["refused" if gpus else "refused by both"].append(command)
+                    continue
+                found = json.loads(run.stdout)["num_gpus"]
+                named = re.search(r"the launcher has (\d+) node", run.stderr)
+                found_nodes = int(named[1]) if named else -(-found // 8)
+                verdict = "other GPUs" if found != gpus else "other nodes" if found_nodes != nodes else "same"
+                verdicts[verdict].append(f"{command}: {found} on {found_nodes} for {gpus} on {nodes}")
+            print(program.split()[0], {verdict: len(commands) for verdict, commands in verdicts.items()})
+            with self.subTest(program.split()[0]):
+                wrong = verdicts["other GPUs"] + verdicts["other nodes"]
+                self.assertFalse(len(wrong), "\n".join(wrong))
+                self.assertLessEqual(len(verdicts["refused"]), most_refused)
+
+    def test_frameworks_start_their_own_launchers(self) -> None:
+        for script, gpus in (("NNODES=4 CUDA_VISIBLE_DEVICES=0" + SWIFT, 4), ("nohup env NPROC_PER_NODE=2" + SWIFT, 2),
+                             ("export NNODES=2; env -u NNODES" + SWIFT, 1), ("NNODES=2 swift sft swift.yaml", 16),
+                             ("swift sft swift.yaml", 8), ("NNODES=2 llamafactory-cli train factory.yaml", 16),
+                             ("axolotl train axolotl.yml --launcher torchrun -- --nnodes 2 --nproc_per_node 8", 16),
+                             ("axolotl train axolotl.yml --launcher=python", 1), ("nemo.yaml", 1),
+                             ("axolotl train axolotl.yml -- --config_file four.yaml", 4), ("trl.yaml", 4),
+                             ("trl sft --config trl.yaml", 4), ("trl sft --config trl.yaml --num_processes 2", 2),
+                             ("torchrun --nnode 2 --nproc-per 8 -m verl.trainer.fsdp_sft_trainer data.train_files=a "
+                              "model.partial_pretrain=Qwen/Qwen3-8B data.micro_batch_size_per_gpu=1", 16)):
+            with self.subTest(script):
+                self.assertEqual(self.scenario(script)["num_gpus"], gpus)
+
+    def test_sbatch_stops_reading_at_the_first_command(self) -> None:
+        script = "#SBATCH -N 2\nset -e\n#SBATCH -N 9\nsrun torchrun --nnodes $SLURM_NNODES --nproc_per_node 8"
+        self.assertEqual(self.scenario(script + MEGATRON)["num_gpus"], 16)
+
+    def test_an_unknown_count_is_named(self) -> None:
+        for start in ("NNODES=$N", "export NNODES=2; source absent.sh;"):
+            self.assert_says(start + " llamafactory-cli train factory.yaml", 0, "does not settle the number of GPUs")
+
+    def test_an_unread_option_needs_the_number_of_gpus(self) -> None:
+        for program in (TRAINER, MEGATRON):
+            script = "torchrun --nodes 2 --nproc_per_node 8" + program
+            self.assert_says(script, 2, '"--nodes" is not a known option of torchrun')
+            self.assertEqual(self.scenario(script, "--gpus 16")["num_gpus"], 16)
+
+    def test_a_file_has_the_text_that_the_command_sees(self) -> None:
+        for script, stage in ((f"{STAGE_3} > ./ds.json{ZERO}ds.json", 3), (f"{ZERO}ds.json; {STAGE_3} > ds.json", 1),
+                              (f"{STAGE_3} | tee $OUT/new.json{ZERO}$OUT/new.json", 3),
+                              (f"{STAGE_3} > ds.json; llamafactory-cli train factory.yaml", 3),
+                              (f"{STAGE_3} > ds.json; cd sub{ZERO}ds.json", 2), ("trl sft --config trl.yaml", 2),
+                              (f"(cd sub; {STAGE_3} > ds.json){ZERO}sub/ds.json", 3),
+                              (f"X=$(cd sub && pwd){ZERO}ds.json", 1),
+                              (f"cat ds.json; cp ds.json $OUT/ds.json; sed s/1/3/ ds.json{ZERO}ds.json", 1)):
+            with self.subTest(script):
+                self.assertEqual(self.scenario(script)["plan"]["zero_stage"], stage)
+
+    def test_a_file_that_may_have_changed_is_unknown(self) -> None:
+        for edit in ("sed -i s/1/3/ ds.json", "sed -i s/1/3/ *.json", "perl -pi -e s/1/3/ $ROOT/ds.json",
+                     "cp sub/ds.json .", "mv new ds.json", "python make.py --out=ds.json", "echo x >> ds.json",
+                     "python -c \"open('ds.json', 'w')\"", f"[ -f x ] && {STAGE_3} > ds.json", "make > $PWD/ds.json"):
+            with self.subTest(edit):
+                self.assert_says(edit + ZERO + "ds.json", 2, "the contents of ds.json are unknown")
+                self.assert_says(f"{edit}\ntorchrun --nproc_per_node 8{MEGATRON} --deepspeed --deepspeed_config "
+                                 "ds.json", 3, "the ZeRO stage is unknown")
+        self.scenario("sed -i s/1/3/ ds.json" + ZERO + "ds.json", "--with sub/ds.json")
+        self.assert_says("sed -i 1d hosts; deepspeed -H hosts" + TRAINER, 2, "sed in line 1 may change it")
+        self.assert_says("sed -i 1d factory.yaml; lmf train factory.yaml", 2, "sed in line 1 may change it")
+
+    def test_a_substitute_is_named(self) -> None:
+        self.assert_says(ZERO + "/absent/ds.json", 0, "/absent/ds.json is the file ds.json")
+        self.assert_says("accelerate launch --config_file $A/four.yaml" + TRAINER, 0, "is the file four.yaml")
+
+
+if __name__ == "__main__":
+    unittest.main()
