@@ -176,6 +176,55 @@ TEST(TraceReading, ALongTraceIsPricedOnItsFirstSteps) {
   EXPECT_NEAR(data_loading(run).cost.value(), 1, 1e-4);
 }
 
+TEST(TraceReading, NamesMatchAsWholeWords) {
+  using enum KernelClass;
+  const std::pair<const char*, KernelClass> kernels[] = {
+      {"void transformer_engine::HadamardAmaxTmaKernel<bf16>(int)", kOther},
+      {"multi_tensor_apply_kernel<TensorListMetadata<2>, CopyFunctor<float>>", kOther},
+      {"multi_tensor_apply_kernel<FusedAdamMathFunctor<float>>", kOptimizer},
+      {"aten::_fused_adamw_", kOptimizer},
+      {"aten::_foreach_lerp_", kOptimizer},
+      {"deep_epilogue", kOther},
+      {"convert_lambda", kOther},
+      {"ampere_bf16_s16816gemm_bf16_128x128_ldg8_tn", kGemm},
+      {"gemv2T_kernel_val", kGemm},
+      {"gemmSN_NN_kernel", kGemm},
+      {"Cijk_Alik_Bljk_BBS_BH", kGemm},
+      {"aten::mm", kGemm},
+      {"sm90_xmma_fprop_implicit_gemm_bf16", kConvolution},
+      {"aten::conv2d", kConvolution},
+      {"_ZN5flash16flash_fwd_kernelI", kAttention},
+      {"cuApplyRMSNorm", kNorm},
+      {"cudnn::bn_fw_tr_1C11_kernel_NCHW", kNorm},
+      {"ncclDevKernel_AllReduce_Sum_bf16_RING_LL", kCommunication}};
+  for (const auto& row : kernels) EXPECT_EQ(class_of_kernel(row.first), row.second) << row.first;
+  for (const char* name : {"get_batch", "data_loading", "data/dataloader.py(7): __next__",
+                           "trainer.py(1): get_batch_samples", "get_batch_on_this_tp_rank"})
+    EXPECT_EQ(role_of_event(name), EventRole::kDataLoading) << name;
+  for (const char* name : {"trainer.py(1): get_batch_loss_metrics", "target_batch", "metadata_load",
+                           "offload_data", "dataloader_test.py(3): train"})
+    EXPECT_EQ(role_of_event(name), EventRole::kNone) << name;
+  EXPECT_EQ(collective_in_name("c10d::_allgather_base_"), "all_gather");
+  EXPECT_EQ(direction_in_name("ncclDevKernel_SendRecv"), 0);
+  EXPECT_EQ(element_bytes("c10::BFloat16"), 2);
+}
+
+TEST(TraceReading, ASpanThatLaunchesGemmsIsNoDataLoading) {
+  for (const std::string kernel : {"gemm", "copy"}) {
+    const RankTimeline trace = timeline_of_text(R"([
+        {"ph": "X", "cat": "user_annotation", "name": "next_batch", "pid": 1, "tid": 1,
+         "ts": 0, "dur": 900},
+        {"ph": "X", "cat": "cuda_runtime", "name": "cudaLaunchKernel", "pid": 1, "tid": 1,
+         "ts": 800, "dur": 5, "args": {"correlation": 1}},
+        {"ph": "X", "cat": "kernel", "pid": 0, "tid": 7, "ts": 810, "dur": 50,
+         "args": {"correlation": 1}, "name": ")" +
+                                                kernel + R"("}])");
+    bool loads = false;
+    for (const HostSpan& span : trace.spans) loads |= span.activity == HostActivity::kDataLoading;
+    EXPECT_EQ(loads, kernel == "copy");
+  }
+}
+
 TEST(TraceReading, ErrorsNameTheFileAndThePlace) {
   EXPECT_TRUE(error_of_trace(R"({"traceEvents": [{"ph" "X"}]})")
                   .starts_with("trace.json: is not JSON at byte 24"));

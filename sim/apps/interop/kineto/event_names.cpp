@@ -1,77 +1,119 @@
 #include "sim/apps/interop/kineto/event_names.h"
 
 #include <algorithm>
+#include <cctype>
 #include <string>
+#include <vector>
 
 #include "sim/base/plain_text.h"
-#include "sim/base/text_encoding.h"
 
 namespace stepcast {
 namespace {
 
-/// Assigns `meaning` to every name that contains one of the space-separated substrings in `words`.
+/// Assigns `meaning` to every name that has one of the terms in `words`; see has_any_of().
 template <typename Meaning>
 struct NameRule {
   Meaning meaning;
   std::string_view words;
 };
 
-bool has_any_of(std::string_view name, std::string_view words) {
-  return std::ranges::any_of(split_at(words, " "), [&](const std::string& word) {
-    return name.find(word) != std::string_view::npos;
-  });
+using EventWords = std::vector<std::string>;
+
+/// Splits a name into lowercase words: "te::RMSNorm2d_fwd" has te, rms, norm, 2, d and fwd.
+EventWords words_of_event(std::string_view name) {
+  const auto at = [&](std::size_t i) {
+    return static_cast<unsigned char>(i < name.size() ? name[i] : ' ');
+  };
+  EventWords words;
+  for (std::size_t i = 0; i < name.size(); ++i) {
+    const unsigned char letter = at(i), before = i == 0 ? ' ' : at(i - 1);
+    if (!std::isalnum(letter)) continue;
+    const bool continues = std::isdigit(letter) ? std::isdigit(before) != 0
+                           : std::islower(letter)
+                               ? std::isalpha(before) != 0
+                               : std::isupper(before) && !std::islower(at(i + 1));
+    if (!continues) words.emplace_back();
+    words.back() += static_cast<char>(std::tolower(letter));
+  }
+  return words;
 }
 
-/// Returns `name` in lower case, without spaces, underscores and hyphens.
-std::string joined_words(std::string_view name) {
-  std::string text = lower_case(std::string(name));
-  std::erase_if(text, [](char c) { return c == '_' || c == ' ' || c == '-'; });
-  return text;
+/// Returns whether the words from index `at` on begin with `term`.
+bool spells_term(const EventWords& words, std::size_t at, std::string_view term) {
+  for (; at < words.size(); ++at) {
+    if (matches_entry(words[at], term)) return true;
+    if (!term.starts_with(words[at])) break;
+    term.remove_prefix(words[at].size());
+  }
+  return false;
+}
+
+/// Returns whether consecutive whole words spell one of the space-separated `terms`, so that
+/// "layernorm" is in "LayerNorm" and "layer_norm". A `*` matches the rest of a word.
+bool has_any_of(const EventWords& words, std::string_view terms) {
+  for (const std::string& term : split_at(terms, " "))
+    for (std::size_t at = 0; at < words.size(); ++at)
+      if (spells_term(words, at, term)) return true;
+  return false;
 }
 
 /// Returns the `meaning` of the first rule that matches `name`, or `otherwise` if none matches.
 template <typename Meaning, std::size_t kCount>
 Meaning meaning_of(std::string_view name, const NameRule<Meaning> (&rules)[kCount],
                    Meaning otherwise) {
+  const EventWords words = words_of_event(name);
   for (const NameRule<Meaning>& rule : rules)
-    if (has_any_of(name, rule.words)) return rule.meaning;
+    if (has_any_of(words, rule.words)) return rule.meaning;
   return otherwise;
 }
 
 constexpr NameRule<KernelClass> kKernelRules[] = {
     {KernelClass::kCommunication,
-     "nccl rccl msccl nvshmem deep_ep deepep hybrid_ep dpsk::ep internode:: intranode:: "
-     "userbuffers_ kuserbuffers cross_device_reduce"},
-    {KernelClass::kAttention, "flash fmha attn sdpa attention"},
-    {KernelClass::kOptimizer, "adam lamb_ multi_tensor _foreach_"},
+     "nccl* rccl* msccl* nvshmem* deepep hybridep dpskep internode intranode *userbuffers "
+     "crossdevicereduce"},
+    {KernelClass::kAttention, "flash* fmha* *attn sdpa *attention"},
+    {KernelClass::kOptimizer, "*adam *adamw adamax lamb"},
     {KernelClass::kNorm,
-     "layer_norm layernorm rms_norm rmsnorm batch_norm batchnorm group_norm groupnorm ::bn_ "
-     "ln_fwd ln_bwd gammabeta"},
-    {KernelClass::kConvolution, "implicit_gemm"},
-    {KernelClass::kGemm, "gemm_dgrad gemm_wgrad wgrad_gemm"},
-    {KernelClass::kConvolution,
-     "convol conv1d conv2d conv3d conv_ miopen fprop dgrad wgrad winograd igemm_"},
+     "layernorm rmsnorm batchnorm* groupnorm cudnnbn bnfw bnbw lnfwd lnbwd gammabeta"},
+    {KernelClass::kConvolution, "implicitgemm"},
+    {KernelClass::kGemm, "gemmdgrad gemmwgrad wgradgemm"},
+    {KernelClass::kConvolution, "convol* *conv miopen fprop dgrad wgrad winograd igemm"},
     {KernelClass::kGemm,
-     "gemm gemv cutlass nvjet xmma cijk cublas matmul splitk ::mm ::addmm ::bmm ::baddbmm "
-     "::linear _scaled_mm _grouped_mm"},
+     "*gemm gemmk gemmt *gemv gemvx gemvn gemvt cutlass nvjet xmma cijk cublas* matmul splitk "
+     "splitkreduce atenmm "
+     "atenaddmm atenbmm atenbaddbmm atenlinear scaledmm groupedmm"},
+    // A kernel over a list of tensors belongs to the optimizer, unless it only moves them.
+    {KernelClass::kOther, "copy cast transpose quantize swizzle"},
+    {KernelClass::kOptimizer, "multitensor atenforeach fusedforeach ampforeach"},
 };
 
 constexpr NameRule<std::string_view> kCollectiveRules[] = {
-    {"all_reduce", "allreduce"}, {"reduce_scatter", "reducescatter"}, {"all_gather", "allgather"},
-    {"all_to_all", "alltoall"},  {"broadcast", "broadcast"},          {"sendrecv", "send recv"},
+    {"all_reduce", "allreduce"}, {"reduce_scatter", "reducescatter*"}, {"all_gather", "allgather*"},
+    {"all_to_all", "alltoall*"}, {"broadcast", "broadcast"},           {"sendrecv", "*send *recv"},
     {"reduce", "reduce"},
 };
 
 constexpr NameRule<int> kElementSizes[] = {
-    {1, "float8 byte char bool int8"},
-    {2, "half float16 short"},
-    {8, "double long int64 float64"},
-    {4, "float int"},
+    {1, "float8 byte char bool int8 uint8"},
+    {2, "half float16 bfloat16 short int16 uint16"},
+    {8, "double long int64 uint64 float64"},
+    {4, "float int uint"},
 };
 
-constexpr std::string_view kDataLoadingWords =
-    "dataload loaddata loadbatch getbatch nextbatch waitforbatch batchgenerator fetchbatch "
-    "datafetch fetchdata dataiter";
+/// Returns whether an annotation or a Python call, "FILE(LINE): FUNCTION", is named after loading.
+bool names_data_loading(std::string_view name) {
+  // The file's name counts only for an iterator, whose methods all have the same names.
+  if (const std::size_t function = name.rfind("): "); function != std::string_view::npos)
+    name.remove_prefix(is_listed(name, "*__next__ *__iter__") ? name.rfind('/') + 1 : function);
+  EventWords words = words_of_event(name);
+  if (has_any_of(words, "dataload* dataiter* datafetch* batchgenerator")) return true;
+  // The batch must be the verb's whole object, as in get_batch_from_queue but not get_batch_size.
+  for (std::string& word : words)
+    if (is_listed(word, "from to on samples") || word.front() <= '9') word = ".";
+  words.emplace_back(".");
+  return has_any_of(
+      words, "loaddata. fetchdata. loadbatch. getbatch. nextbatch. fetchbatch. waitforbatch.");
+}
 
 }  // namespace
 
@@ -85,16 +127,14 @@ EventRole role_of_event(std::string_view name) {
   if (is_listed(name, "cu*Synchronize hip*Synchronize cudaFree hipFree"))
     return EventRole::kSynchronize;
   if (is_listed(name, "cu*StreamWaitEvent hipStreamWaitEvent")) return EventRole::kStreamWait;
-  if (!name.starts_with("aten::") && has_any_of(joined_words(name), kDataLoadingWords))
-    return EventRole::kDataLoading;
+  if (!name.starts_with("aten::") && names_data_loading(name)) return EventRole::kDataLoading;
   return EventRole::kNone;
 }
 
 KernelClass class_of_kernel(std::string_view name) {
   // Ignore the kernel's parameter list, whose type names could match the wrong rule.
   const std::size_t arguments = name.ends_with(')') ? name.rfind('(') : std::string_view::npos;
-  return meaning_of(lower_case(std::string(name.substr(0, arguments))), kKernelRules,
-                    KernelClass::kOther);
+  return meaning_of(name.substr(0, arguments), kKernelRules, KernelClass::kOther);
 }
 
 KernelClass class_named(std::string_view report_class) {
@@ -105,16 +145,15 @@ KernelClass class_named(std::string_view report_class) {
 }
 
 std::string_view collective_in_name(std::string_view name) {
-  return meaning_of(joined_words(name), kCollectiveRules, std::string_view());
+  return meaning_of(name, kCollectiveRules, std::string_view());
 }
 
 int direction_in_name(std::string_view name) {
-  const std::string words = joined_words(name);
-  return static_cast<int>(has_any_of(words, "send")) - static_cast<int>(has_any_of(words, "recv"));
+  const EventWords words = words_of_event(name);
+  return static_cast<int>(has_any_of(words, "*send sendrecv")) -
+         static_cast<int>(has_any_of(words, "*recv"));
 }
 
-int element_bytes(std::string_view type) {
-  return meaning_of(lower_case(std::string(type)), kElementSizes, 0);
-}
+int element_bytes(std::string_view type) { return meaning_of(type, kElementSizes, 0); }
 
 }  // namespace stepcast

@@ -48,7 +48,7 @@ KernelClass class_named(std::string_view report_class);
 /// event's "Collective name" argument.
 std::string_view collective_in_name(std::string_view name);
 
-/// Returns 1 if `name` contains "send", -1 if it contains "recv", and 0 if it contains both or
+/// Returns 1 if `name` has the word "send", -1 if it has "recv", and 0 if it has both or
 /// neither. Case is ignored.
 int direction_in_name(std::string_view name);
 

@@ -48,7 +48,13 @@ std::set<std::uint32_t> training_threads(const TraceEvents& trace, bool on_cpu) 
 class CallWalk {
  public:
   CallWalk(const TraceEvents& trace, bool on_cpu)
-      : trace_(trace), on_cpu_(on_cpu), threads_(training_threads(trace, on_cpu)) {}
+      : trace_(trace), on_cpu_(on_cpu), threads_(training_threads(trace, on_cpu)) {
+    for (const TraceEvent& kernel : trace.device)
+      if (trace.names[kernel.name].kernel_class == KernelClass::kGemm &&
+          kernel.correlation != kNoIndex)
+        gemm_launches_.push_back(kernel.correlation);
+    std::ranges::sort(gemm_launches_);
+  }
 
   HostCalls run() && {
     calls_.is_backward.resize(trace_.host.size());
@@ -103,6 +109,23 @@ class CallWalk {
     return trace_.names[event.name].text.find("ccl:") != std::string::npos ? 2 : 1;
   }
 
+  /// Returns whether the event `index` encloses a GEMM on the device, so that it is no data loading
+  /// whatever its name. PyTorch's own DataLoader is exempt, because its transforms may have GEMMs.
+  bool runs_model(std::uint32_t index) {
+    const TraceEvent& span = trace_.host[index];
+    if (trace_.names[span.name].text.starts_with("enumerate(DataLoader)")) return false;
+    // The search continues where the last one ended, so nested spans take linear time.
+    for (searched_ = std::max(searched_, index + 1); searched_ < trace_.host.size(); ++searched_) {
+      const TraceEvent& event = trace_.host[searched_];
+      if (event.track != span.track || event.begin >= span.end) break;
+      const EventName& name = trace_.names[event.name];
+      if (on_cpu_ ? is_aten(name) && name.kernel_class == KernelClass::kGemm
+                  : std::ranges::binary_search(gemm_launches_, event.correlation))
+        return true;
+    }
+    return false;
+  }
+
   void enter(std::uint32_t index, OpenEvent& open) {
     const TraceEvent& event = trace_.host[index];
     const EventName& name = trace_.names[event.name];
@@ -117,7 +140,7 @@ class CallWalk {
       case EventRole::kStep:
         return add_step(event, name.text);
       case EventRole::kDataLoading:
-        if (trains_ && !std::exchange(open.loads_data, true))
+        if (trains_ && !runs_model(index) && !std::exchange(open.loads_data, true))
           calls_.data_loading.push_back(
               {event.begin, event.end, HostActivity::kDataLoading, event.name});
         return;
@@ -158,6 +181,8 @@ class CallWalk {
   const TraceEvents& trace_;
   const bool on_cpu_;
   const std::set<std::uint32_t> threads_;
+  std::vector<std::uint32_t> gemm_launches_;  ///< the sorted correlation IDs of the GPU's GEMMs
+  std::uint32_t searched_ = 0;                ///< the event at which runs_model() last stopped
   bool trains_ = false;
   std::vector<OpenEvent> open_;
   std::map<std::int64_t, TracedStep> steps_;
