@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "sim/base/json_writer.h"
+#include "sim/model/layer_runs.h"
 #include "sim/model/vision_tower.h"
 
 namespace stepcast {
@@ -16,6 +17,16 @@ Model read(const std::string& config, const std::string& file = "config.json") {
 }
 
 std::int64_t parameters(const std::string& config) { return count_parameters(read(config)).total; }
+
+TEST(HuggingFaceConfig, ThePeriodOfMoeLayersCountsFromTheFirstLayer) {
+  for (const int start : {1, 2, 3, 4}) {
+    const Model model = read(R"({"model_type": "ernie4_5_moe", "num_hidden_layers": 9,
+        "hidden_size": 2560, "moe_layer_interval": 3, "moe_layer_start_index": )" +
+                             std::to_string(start) + "}");
+    for (int layer = 0; layer < 9; ++layer)
+      EXPECT_EQ(has_experts(model.experts, layer), layer >= start && (layer + 1) % 3 == 0);
+  }
+}
 
 // Counts are those of the checkpoints, to the last digit: every bias, norm and table is right.
 TEST(HuggingFaceConfig, EveryFamilyHasTheParametersOfItsCheckpoints) {

@@ -122,6 +122,8 @@ class LayerReader {
             key, "has dense layers after MoE layers, which is not supported");
     }
     if (layer > 0 || dense > 0) experts.dense_layers = dense;
+    // Transformers counts the period from layer 0, and Experts from the end of the dense layers.
+    if (experts.every > 1) experts.dense_layers -= experts.dense_layers % experts.every;
   }
 
   /// Returns the list `key`, which has one entry per layer, or an empty list if the key is absent.
