@@ -141,7 +141,8 @@ TEST(MegatronFlags, LatentAttentionHasRotaryPositionsWithoutTheFlag) {
   const FrameworkRun run = small_gpt("--multi-latent-attention");
   EXPECT_EQ(scenario_of_run(run).model.position_embedding, PositionEmbedding::kRotary);
   EXPECT_EQ(run.left_out.at(0).text,
-            "left out: --position-embedding-type: the table of learned positions");
+            "left out: --position-embedding-type: the table of learned positions, with "
+            "--multi-latent-attention");
 }
 
 TEST(MegatronFlags, ErrorsAboutTheScenarioNameTheFlag) {

@@ -5,6 +5,7 @@
 #include <cmath>
 #include <utility>
 
+#include "sim/apps/interop/importers/megatron/layer_pattern.h"
 #include "sim/apps/interop/importers/megatron/megatron_release.h"
 #include "sim/model/layer_runs.h"
 
@@ -13,31 +14,6 @@ namespace {
 
 /// In the MindSpeed fork, this value disables --moe-layer-freq and --first-k-dense-replace.
 constexpr std::string_view kMindSpeedOff = "-1";
-
-constexpr std::int64_t kMaxListedLayers = 100'000;
-
-/// Parses a pattern such as "([0]*3+[1]*58)" into one element per layer, which is true for an MoE
-/// layer. Returns an empty vector if `text` is not such a pattern.
-std::vector<bool> listed_layers(std::string_view text) {
-  std::vector<bool> layers;
-  std::vector<bool> part;
-  while (!text.empty()) {
-    const char letter = text.front();
-    if (letter == '0' || letter == '1') part.push_back(letter == '1');
-    text.remove_prefix(1);
-    if (letter != ']') continue;
-    std::int64_t times = 1;
-    if (text.starts_with('*')) {
-      const auto [end, error] = std::from_chars(text.data() + 1, text.data() + text.size(), times);
-      if (error != std::errc{} || times < 0 || times > 10'000) return {};
-      text.remove_prefix(static_cast<std::size_t>(end - text.data()));
-    }
-    if (std::ssize(layers) + times * std::ssize(part) > kMaxListedLayers) return {};
-    for (; times > 0; --times) layers.insert(layers.end(), part.begin(), part.end());
-    part.clear();
-  }
-  return layers;
-}
 
 /// Returns whether `moe_layers` consists of leading dense layers and then one MoE layer in every n.
 /// If so, stores that pattern in `experts`.
@@ -84,8 +60,9 @@ void read_layers_with_experts(FlagList& flags, FrameworkRun& run) {
   Model& model = run.model;
   const std::string text = flags.word(kFlag, "1");
   if (text == kMindSpeedOff) return;
-  std::vector<bool> moe_layers = listed_layers(text);
-  if (text.find('[') == std::string::npos) {
+  const auto listed = read_layer_pattern(flags, kFlag, model.num_layers);
+  std::vector<bool> moe_layers = listed.value_or(std::vector<bool>());
+  if (!listed) {
     const std::int64_t every = std::max<std::int64_t>(flags.whole(kFlag, 1), 1);
     if (every == 1) return;
     if (model.num_layers % every == 0 || model.experts.dense_layers > 0) {
@@ -100,10 +77,10 @@ void read_layers_with_experts(FlagList& flags, FrameworkRun& run) {
     for (std::int64_t layer = 0; layer < std::min(model.num_layers, kMaxListedLayers); ++layer)
       moe_layers.push_back(layer % every == 0);
   }
-  if (std::ssize(moe_layers) != model.num_layers || std::ranges::count(moe_layers, true) == 0)
-    return flags.refuse(kFlag, "= " + text + " is not supported: it must be a list of " +
-                                   std::to_string(model.num_layers) +
-                                   " zeros and ones, such as ([0]*3+[1]*5), with at least one 1");
+  if (moe_layers.empty()) return;
+  if (std::ranges::count(moe_layers, true) == 0)
+    return flags.refuse(kFlag,
+                        "= " + text + " is not supported: it has no 1; remove --num-experts");
   if (!fit_moe_interval(moe_layers, model.experts)) list_moe_layers(moe_layers, model);
 }
 
@@ -228,7 +205,9 @@ void read_megatron_latent_attention(FlagList& flags, FrameworkRun& run) {
   // MLA always applies RoPE to dedicated dimensions of each head, regardless of
   // --position-embedding-type.
   if (model.position_embedding == PositionEmbedding::kLearned)
-    leave_out(run.left_out, "--position-embedding-type: the table of learned positions");
+    leave_out(
+        run.left_out,
+        "--position-embedding-type: the table of learned positions, with --multi-latent-attention");
   model.position_embedding = PositionEmbedding::kRotary;
   model.max_positions = 0;
 }

@@ -32,6 +32,41 @@ void read_gpus(FlagList& flags, FrameworkRun& run) {
   run.num_gpus = flags.whole("--world-size", run.gpu_problems.empty() ? per_node * nodes : 0);
 }
 
+/// The values of flags that take a word. `*` leaves the check to the flag's reader.
+constexpr std::pair<std::string_view, std::string_view> kFlagValues[] = {
+    {"--exp-avg-dtype --exp-avg-sq-dtype", "fp32 fp16 bf16 fp8"},
+    {"--main-grads-dtype --main-params-dtype", "fp32 fp16 bf16"},
+    {"--megatron-fsdp-main-grads-dtype", "auto fp32 fp16 bf16"},
+    {"--attention-backend", "auto flash fused unfused local"},
+    {"--attention-head-type", "multihead multiquery"},
+    {"--transformer-impl", "transformer_engine local inference_optimized"},
+    {"--cuda-graph-impl", "none local transformer_engine full_iteration"},
+    {"--cross-entropy-fusion-impl", "native te"},
+    {"--softmax-type", "vanilla off-by-one learnable"},
+    {"--fp8-format", "e4m3 hybrid"},
+    {"--fp4-format", "e2m1"},
+    {"--recompute-method --activations-checkpoint-method", "uniform block"},
+    {"--optimizer --normalization --position-embedding-type --recompute-granularity --window-size "
+     "--moe-layer-freq --moe-token-dispatcher-type --moe-router-score-function --cp-comm-type "
+     "--fp8-recipe --data-parallel-sharding-strategy --pipeline-model-parallel-layout",
+     "*"}};
+
+/// Rejects the flags of a command whose value is missing or not in kFlagValues.
+void refuse_unlisted_values(FlagList& flags) {
+  if (flags.from_log || flags.from_settings) return;
+  for (const auto& [names, known] : kFlagValues)
+    for (const std::string& name : split_at(names, " ")) {
+      const Flag* const flag = flags.peek(name);
+      if (flag == nullptr) continue;
+      if (flag->values.empty())
+        flags.refuse(name, ": has no value; give one, or remove the flag", /*unsupported=*/false);
+      // The script's reader has already decided whether the value of a variable is needed.
+      else if (const std::string& value = flag->values.front();
+               !is_listed(value, known) && value.find('$') == std::string::npos)
+        flags.refuse(name, "= \"" + value + "\" is not supported; known: " + std::string(known));
+    }
+}
+
 /// Rejects boolean flags whose value is false or an unresolved "${...}" reference. The importer
 /// treats any boolean flag that is present as enabled, so it would misread these flags.
 void refuse_switches_that_may_be_off(FlagList& flags) {
@@ -111,6 +146,7 @@ FrameworkRun read_megatron_flags(FlagList& flags) {
   FrameworkRun run;
   run.stack = "megatron-core";
   reject_other_runs(flags, /*has_all_flags=*/true);
+  refuse_unlisted_values(flags);
   translate_synonyms(flags);
   read_megatron_training(flags, run);
   read_megatron_model(flags, run);

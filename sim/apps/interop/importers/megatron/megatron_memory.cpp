@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
 #include "sim/base/words.h"
 #include "sim/model/operators.h"
@@ -9,20 +10,40 @@
 namespace stepcast {
 namespace {
 
-/// Returns whether a dtype flag has a 16-bit value, such as "bf16" or a log's "torch.bfloat16".
-bool is_16_bits(FlagList& flags, const char* flag) {
-  return flags.word(flag, "fp32").ends_with("16");
+/// Returns the element size of a dtype flag's value, such as "bf16" or a log's "torch.bfloat16".
+/// Megatron-LM stores FP8 moments as torch.uint8.
+int dtype_flag_bytes(FlagList& flags, const char* flag) {
+  const std::string dtype = flags.word(flag, "fp32");
+  const std::string name = dtype.substr(dtype.rfind('.') + 1);
+  if (is_listed(name, "fp8 uint8 float8_*")) return 1;
+  if (is_listed(name, "bf16 fp16 bfloat16 float16 half")) return 2;
+  if (flags.from_settings && !is_listed(name, "fp32 float32 float"))
+    flags.refuse(flag, "= \"" + dtype + "\" is not supported; known: fp32 fp16 bf16 fp8");
+  return 4;
+}
+
+/// Reads the moments of the precision-aware optimizer. Both get the size of the larger one.
+void read_moment_dtypes(FlagList& flags, FrameworkRun& run) {
+  const int first = dtype_flag_bytes(flags, "--exp-avg-dtype");
+  const int second = dtype_flag_bytes(flags, "--exp-avg-sq-dtype");
+  if (!flags.has("--use-precision-aware-optimizer")) return;
+  int bytes = flags.has("--bf16") ? std::max(first, second) : 4;
+  if (bytes == 1 && flags.has("--optimizer-cpu-offload")) bytes = 4;
+  if (bytes == 1) run.training.optimizer = "adam_8bit";
+  if (bytes == 2) run.training.formats.moments = StateDtype::kBf16;
+  if (bytes != std::min(first, second))
+    leave_out(run.left_out, "--exp-avg-dtype, --exp-avg-sq-dtype: both moments are counted in " +
+                                std::to_string(8 * bytes) + " bits");
 }
 
 void read_state_dtypes(FlagList& flags, FrameworkRun& run) {
+  read_moment_dtypes(flags, run);
   const bool aware = flags.has("--use-precision-aware-optimizer");
-  const bool first = is_16_bits(flags, "--exp-avg-dtype");
-  const bool second = is_16_bits(flags, "--exp-avg-sq-dtype");
-  const bool main_gradients = is_16_bits(flags, "--main-grads-dtype");
+  const bool main_gradients = dtype_flag_bytes(flags, "--main-grads-dtype") == 2;
   const bool reduces_in_bf16 = flags.has("--grad-reduce-in-bf16");
   const bool bf16 = flags.has("--bf16");
   NumberFormats& formats = run.training.formats;
-  if (bf16 && (reduces_in_bf16 || (aware && main_gradients))) formats.gradients = StateDtype::kBf16;
+  if (bf16 && (reduces_in_bf16 || main_gradients)) formats.gradients = StateDtype::kBf16;
   // Megatron-FSDP has a separate flag, which the logs of older releases lack.
   const std::string of_fsdp = flags.word("--megatron-fsdp-main-grads-dtype",
                                          flags.from_log || flags.from_settings ? "" : "auto");
@@ -35,9 +56,6 @@ void read_state_dtypes(FlagList& flags, FrameworkRun& run) {
   if (flags.has("--fp16") && !bf16 && !flags.from_settings && !flags.has("--deepspeed") && !in_fp32)
     run.choices.emplace_back("gradients", "as_weights");
   if (!bf16 || !aware) return;
-  if (first && second) formats.moments = StateDtype::kBf16;
-  if (first != second)
-    leave_out(run.left_out, "--use-precision-aware-optimizer: both moments are counted in fp32");
   // Transformer Engine's FusedAdam stores only the bits that a bf16 weight lacks
   // (store_param_remainders). Other weights and optimizers have a full master copy.
   formats.master_remainders = can_store_remainders(run.plan, run.training) &&

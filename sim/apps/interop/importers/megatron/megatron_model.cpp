@@ -4,11 +4,13 @@
 #include <charconv>
 #include <cmath>
 
+#include "sim/apps/interop/importers/megatron/layer_pattern.h"
 #include "sim/apps/interop/importers/megatron/megatron_program.h"
 #include "sim/apps/interop/importers/megatron/megatron_vocabulary.h"
 #include "sim/apps/interop/importers/model_identity.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/words.h"
+#include "sim/model/layer_runs.h"
 
 namespace stepcast {
 namespace {
@@ -103,14 +105,20 @@ std::int64_t window_of(FlagList& flags) {
 void read_window(FlagList& flags, FrameworkRun& run) {
   const std::int64_t window = window_of(flags);
   if (window == 0) return;
-  const std::int64_t period = flags.whole("--window-attn-skip-freq", 0);
-  if (period == 1) return;
   Model& model = run.model;
   const LayerRun full{.num_heads = model.num_heads,
                       .num_kv_heads = model.num_kv_heads,
                       .ffn_hidden_size = model.ffn_hidden_size};
   LayerRun windowed = full;
   windowed.window = window;
+  constexpr const char* kPattern = "--window-attn-skip-freq";
+  if (const auto listed = read_layer_pattern(flags, kPattern, model.num_layers)) {
+    for (const bool has_window : *listed)
+      append_layer(model.layer_runs, has_window ? windowed : full);
+    return;
+  }
+  const std::int64_t period = flags.whole(kPattern, 0);
+  if (period == 1) return;
   windowed.count = std::max<std::int64_t>(period - 1, 1);
   model.layer_runs.push_back(windowed);
   if (period > 1) model.layer_runs.push_back(full);

@@ -132,7 +132,7 @@ void read_recompute_flags(FlagList& flags, FrameworkRun& run) {
   // As in Megatron-LM, --recompute-activations overrides --recompute-granularity.
   if (flags.has("--recompute-activations")) granularity = "selective";
   const bool moe_layers = flags.has("--moe-layer-recompute") && flags.whole("--num-experts", 0) > 1;
-  if (moe_layers && granularity != "full") granularity = "selective";
+  if (flags.has("--moe-layer-recompute") && granularity != "full") granularity = "selective";
   if (granularity == "full" && method == "block" && layers == 0) return;
   std::string text = granularity == "full" || granularity == "selective" ? granularity : "none";
   if (granularity == "selective" && modules != nullptr) {

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <cctype>
+#include <cmath>
 #include <filesystem>
 
 #include "sim/apps/interop/importers/megatron/megatron_program.h"
@@ -61,6 +62,14 @@ bool has_vocab_size(FlagList& flags) {
   return flags.has("--vocab-size") && flags.word("--vocab-size") != "-1";
 }
 
+/// Returns whether Megatron-LM ignores the file's --vocab-size, because the tokenizer's files have
+/// the vocabulary. A size from --set, whose line number is 0, always applies.
+bool tokenizer_overrides_size(FlagList& flags) {
+  const std::string type = tokenizer_of(flags);
+  return !type.empty() && !is_listed(type, "Null* TikTokenizer") && !flags.from_settings &&
+         flags.find("--vocab-size")->line > 0;
+}
+
 std::string vocabulary_option(const FlagList& flags) {
   return flags.from_settings ? "--set model.vocab_size=N" : "--set vocab-size=N";
 }
@@ -83,13 +92,19 @@ std::string tokenizer_of(FlagList& flags) {
 }
 
 void complete_vocabulary(FlagList& flags, const ArgumentTable* logged, const Library& library) {
-  if (has_vocab_size(flags) || flags.peek("--padded-vocab-size --pad-vocab-size-to")) return;
+  if (flags.peek("--padded-vocab-size --pad-vocab-size-to")) return;
+  if (has_vocab_size(flags) && !tokenizer_overrides_size(flags)) return;
+  const double stated = number_of<double>(flags.word("--vocab-size")).value_or(0);
   const std::string type = tokenizer_of(flags), name = flags.word("--tokenizer-model", type);
   const auto assume = [&](const std::string& size, const std::string& reason) {
+    // A stated size that differs only by padding stays.
+    if (std::abs(number_of<double>(size).value_or(0) - stated) < 0.02 * stated) return;
     flags.add({.name = "--padded-vocab-size", .values = {size}});
     flags.assumed.push_back(assumption_note(
         "vocabulary",
-        "a vocabulary of " + size + " tokens, as " + reason + " (" + vocabulary_option(flags) + ")",
+        "a vocabulary of " + size + " tokens, as " + reason +
+            (stated > 0 ? "; Megatron-LM ignores --vocab-size with this tokenizer (" : " (") +
+            vocabulary_option(flags) + ")",
         {{"tokenizer", name}, {"vocab_size", size}}, "--set"));
   };
   if (logged != nullptr)
@@ -114,11 +129,8 @@ void read_vocabulary(FlagList& flags, FrameworkRun& run) {
       flags.whole("--padded-vocab-size", flags.whole("--pad-vocab-size-to", 0));
   model.vocab_size = padded > 0 ? padded : said + more;
   const auto* const known = std::ranges::find(kVocabularies, tokenizer, &Vocabulary::tokenizer);
-  // If the tokenizer has a vocabulary file, Megatron-LM takes the size from that file and ignores
-  // --vocab-size. Report the assumption that the two agree, unless the user passed the size to
-  // stepcast with --set (such a flag has line number 0).
-  if (known != kVocabularies.end() && said != 0 && said == model.vocab_size &&
-      said != known->size && !flags.from_settings && flags.find("--vocab-size")->line > 0)
+  if (said != 0 && padded == 0 && tokenizer_overrides_size(flags) &&
+      (known == kVocabularies.end() || said != known->size))
     run.assumed.push_back(
         assumption_note("vocabulary",
                         "the files of " + tokenizer + ", which decide the vocabulary, have the " +

@@ -14,9 +14,9 @@ namespace stepcast {
 /// script's name or from --merge-file, and returns "" if neither applies.
 std::string tokenizer_of(FlagList& flags);
 
-/// Adds the vocabulary size to `flags`, with a note, unless they state it. The size comes from
-/// `logged`, the arguments in the run's log, or else from the shipped model that the tokenizer is
-/// named after. `logged` may be null.
+/// Adds the vocabulary size to `flags`, with a note, unless they state one that applies. The size
+/// comes from `logged`, the arguments in the run's log, or else from the shipped model that the
+/// tokenizer is named after. `logged` may be null.
 void complete_vocabulary(FlagList& flags, const ArgumentTable* logged, const Library& library);
 
 /// Sets `run.model.vocab_size` from the flags, or to the standard size of the tokenizer's type.
