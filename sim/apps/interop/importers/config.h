@@ -62,6 +62,10 @@ class Config : public FlagList {
   /// Returns the value of `key` as a boolean (true/false, yes/no, on/off or 1/0), or `otherwise` if
   /// the key is absent.
   bool on(std::string_view key, bool otherwise = false);
+  /// Like on(), for a key whose null value replaces the default and then counts as false.
+  bool on_unless_null(std::string_view key, bool otherwise = true) {
+    return on(key, otherwise && !is_null(key));
+  }
   /// Returns whether `key` is present with a value other than false, no, off or none.
   bool is_used(std::string_view key);
   double number(std::string_view key, double otherwise);

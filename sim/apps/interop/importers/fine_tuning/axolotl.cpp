@@ -90,7 +90,7 @@ void read_axolotl_batching(Config& config, FineTune& tune) {
   if (packs) lengths.batching = Batching::kPacked;
   if (config.has("pretraining_dataset") || config.has_below("pretraining_dataset.")) {
     lengths.too_long = TooLong::kCut;
-    if (packs ? !config.on("pretrain_multipack_attn", true)
+    if (packs ? !config.on_unless_null("pretrain_multipack_attn")
               : config.on("pretraining_sample_concatenation", true))
       lengths.batching = Batching::kConcatenated;
   }
@@ -150,8 +150,8 @@ void read_axolotl_lora_kernels(Config& config, FineTune& tune) {
 
 void read_axolotl_precision(Config& config, FineTune& tune) {
   const bool fp16 = config.on("fp16") || config.on("float16");
-  const bool is_auto = config.word("bf16", "auto") == "auto";
-  if (fp16) tune.precision = Dtype::kFp16;
+  const bool is_auto = config.word("bf16", "auto") == "auto" && !config.is_null("bf16");
+  if (fp16 || config.on("load_in_8bit")) tune.precision = Dtype::kFp16;
   if (config.on("bfloat16") || (is_auto ? !fp16 : config.on("bf16"))) tune.precision = Dtype::kBf16;
   tune.loads_16_bits = tune.precision.has_value();
   tune.fsdp_version = config.count("fsdp_version", 1);
@@ -163,7 +163,7 @@ bool has_plugin(Config& config, std::string_view name) {
 }
 
 bool cuts_cross_entropy(Config& config) {
-  return has_plugin(config, "CutCrossEntropyPlugin") && config.on("cut_cross_entropy", true);
+  return has_plugin(config, "CutCrossEntropyPlugin") && config.on_unless_null("cut_cross_entropy");
 }
 
 /// Reads the kernels of Liger's plugin, each of which is off unless its key is set.
@@ -295,12 +295,15 @@ void read_axolotl(Config& config, FineTune& tune) {
   reject_rl(config, "rl");
   tune.classify_keys(config, key_tables("axolotl"));
   config.require_one_of("rl", "dpo ipo none false");
+  config.require_one_of("gradient_checkpointing", "true false 1 none offload offload_disk unsloth");
+  config.require_one_of("activation_offloading", "true false 1 none legacy disk hidden_states");
+  config.require_one_of("ring_attn_func", "varlen_llama3 batch_ring batch_zigzag batch_stripe");
   config.require_one_of("dpo_loss_type", kDpoLosses);
   read_base_model(config, "base_model", config.word("base_model"), tune);
   read_axolotl_adapters(config, tune);
   read_axolotl_precision(config, tune);
   read_axolotl_kernels(config, tune);
-  tune.fsdp2_checkpoints_submodules = false;
+  tune.has_axolotl_fsdp = true;
   read_trainer_arguments(config,
                          {.micro_batch_key = "micro_batch_size",
                           .micro_batch_size = 1,

@@ -69,9 +69,9 @@ struct FineTune {
   std::int64_t fsdp_version = 2;
   Distribution distribution = Distribution::kDdp;
   bool shards_within_nodes = false;
-  /// Whether FSDP2's activation_checkpointing is Accelerate's, which checkpoints the submodules of
-  /// a layer. Axolotl checkpoints whole layers.
-  bool fsdp2_checkpoints_submodules = true;
+  /// Whether Axolotl sets up FSDP. Unlike the Trainer, it needs only fsdp_config, reads
+  /// Accelerate's keys there, and checkpoints whole layers under FSDP2.
+  bool has_axolotl_fsdp = false;
   /// True if DeepSpeed's optimizer replaces the Trainer's optimizer.
   bool has_deepspeed_optimizer = false;
   std::int64_t max_steps = 0;            ///< fixed length of the run in steps; 0: not set

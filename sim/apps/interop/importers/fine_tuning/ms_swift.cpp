@@ -28,6 +28,7 @@ void read_swift_adapters(Config& config, FineTune& tune) {
   adapters.rank = config.count("lora_rank", 8);
   adapters.alpha = config.number("lora_alpha", 32);
   adapters.dropout = config.number("lora_dropout", 0.05);
+  config.require_one_of("lora_dtype", "bfloat16 float16 float32 auto");
   if (config.word("lora_dtype") == "bfloat16") adapters.dtype = StateDtype::kBf16;
   adapters.targets = {"all_linear"};
   read_lora_targets(config, config.first_of("target_regex target_modules"), tune);
@@ -92,10 +93,11 @@ void read_swift_checkpointing(Config& config, FineTune& tune) {
   }
   const bool is_ddp = tune.distribution == Distribution::kDdp && tune.num_gpus() > 1;
   if (config.on("gradient_checkpointing_kwargs.use_reentrant", !is_ddp) &&
-      config.on("gradient_checkpointing", true))
+      config.on_unless_null("gradient_checkpointing"))
     tune.set_switch("checkpoint_early_stop", false);
   if (tune.run.model.vision && !tune.images.freeze_tower &&
-      config.on("vit_gradient_checkpointing", true) != config.on("gradient_checkpointing", true) &&
+      config.on("vit_gradient_checkpointing", true) !=
+          config.on_unless_null("gradient_checkpointing") &&
       config.has("vit_gradient_checkpointing"))
     tune.leave_out("vit_gradient_checkpointing: the vision tower is checkpointed like the layers");
 }

@@ -2,6 +2,7 @@
 
 #include "sim/apps/interop/importers/deepspeed/deepspeed.h"
 #include "sim/apps/interop/importers/fine_tuning/base_model.h"
+#include "sim/apps/interop/importers/fine_tuning/trainer.h"
 #include "sim/apps/interop/settings/settings.h"
 #include "sim/base/file_io.h"
 
@@ -12,12 +13,14 @@ struct FsdpStrategy {
   bool shards = true;
   bool reshards = true;  ///< frees the gathered weights after the forward pass
   bool within_nodes = false;
+
+  bool operator==(const FsdpStrategy&) const = default;
 };
 /// Maps config values to FSDP strategies. FSDP1 selects a strategy by name or number; "true" and
 /// "false" are the values of FSDP2's reshard_after_forward.
 constexpr ValueRow<FsdpStrategy> kFsdpStrategies[] = {
     {"full_shard 1 true", {}},
-    {"shard_grad_op 2 false", {.reshards = false}},
+    {"shard_grad_op 2 false 0", {.reshards = false}},
     {"no_shard 3", {.shards = false}},
     {"hybrid_shard 4", {.within_nodes = true}},
     {"hybrid_shard_zero2 _hybrid_shard_zero2 5", {.reshards = false, .within_nodes = true}},
@@ -63,40 +66,113 @@ constexpr ShippedDeepspeedFile kShippedDeepspeedFiles[] = {
      R"("stage": 2, "offload_optimizer.device": "cpu")"},
 };
 
-/// Reads the FSDP settings. `fsdp` holds the keys of the "fsdp_config" section, each with or
-/// without the prefix "fsdp_". `words` holds the value of the Trainer's --fsdp argument, such as
-/// {"full_shard", "offload"}.
-void read_fsdp(Config fsdp, const std::vector<std::string>& words, FineTune& tune) {
-  const auto key = [&](const std::string& name) { return fsdp.first_of(name + " fsdp_" + name); };
+/// The settings of Accelerate's FSDP plugin, with its defaults.
+struct FsdpPlugin {
+  FsdpStrategy strategy = {};
+  std::string wrap_policy = "no_wrap";
+  bool offloads = false, checkpoints = false;
+};
+
+/// Returns the key of an "fsdp_config" section, where `name` may have the prefix "fsdp_".
+std::string fsdp_key(Config& fsdp, const std::string& name) {
+  return fsdp.first_of("fsdp_" + name + " " + name);
+}
+
+void note_ignored_key(const std::string& key, const std::string& reason, FineTune& tune) {
+  tune.assume("ignored_setting", key + " has no effect, because " + reason, {{"setting", key}});
+}
+
+/// Reads the keys that all "fsdp_config" sections share. The caller has read the strategy and the
+/// offloading, so a key that asks for others is one that the framework ignores, as `rule` explains.
+void finish_fsdp_section(Config& fsdp, const std::string& rule, FsdpPlugin& plugin,
+                         FineTune& tune) {
   fsdp.reject_keys(key_tables("fsdp").rejected);
-  std::string named = "full_shard";
-  for (const std::string& word : words)
-    if (word.find("shard") != std::string::npos) named = word;
-  const FsdpStrategy strategy =
-      fsdp.choice(fsdp.first_of("sharding_strategy fsdp_sharding_strategy reshard_after_forward "
-                                "fsdp_reshard_after_forward"),
-                  kFsdpStrategies, named);
-  Plan& plan = tune.run.plan;
-  const bool offloads = fsdp.on(key("offload_params")) || fsdp.on(key("cpu_offload")) ||
-                        std::ranges::find(words, "offload") != words.end();
-  tune.distribution = Distribution::kFsdp;
-  tune.fsdp_version = fsdp.count(key("version"), tune.fsdp_version);
-  if (fsdp.on(key("activation_checkpointing")) && plan.recompute != Recompute::kFull) {
-    plan.recompute = Recompute::kFull;
-    if (tune.fsdp_version == 2 && tune.fsdp2_checkpoints_submodules)
-      tune.set_switch("checkpoints_submodules", true);
-  }
-  if (strategy.shards) {
-    plan.zero_stage = 3;
-    // Without wrapping, the whole model is the root unit, which stays gathered between the passes.
-    const Flag* const policy = fsdp.peek("*auto_wrap_policy");
-    const bool is_one_unit = policy != nullptr && has_neutral_value(*policy, "no_wrap");
-    plan.replicas.reshard_after_forward = strategy.reshards && !is_one_unit;
-    if (offloads) plan.replicas.offload = Offload::kWeights;
-    tune.shards_within_nodes = strategy.within_nodes;
-  }
+  fsdp.require_one_of(fsdp_key(fsdp, "version"), "1 2");
+  const std::string policy = fsdp_key(fsdp, "auto_wrap_policy");
+  fsdp.require_one_of(policy, "transformer_based_wrap size_based_wrap no_wrap");
+  plugin.wrap_policy = lower_case(fsdp.word(policy, plugin.wrap_policy));
+  plugin.checkpoints = fsdp.on(fsdp_key(fsdp, "activation_checkpointing"), plugin.checkpoints);
+  fsdp.raise_problems();
+  for (const char* name : {"sharding_strategy", "reshard_after_forward"})
+    if (const std::string key = fsdp_key(fsdp, name);
+        fsdp.has(key) && fsdp.choice(key, kFsdpStrategies, "") != plugin.strategy)
+      note_ignored_key(key, rule, tune);
+  for (const char* name : {"offload_params", "cpu_offload"})
+    if (const std::string key = fsdp_key(fsdp, name); fsdp.on(key) && !plugin.offloads)
+      note_ignored_key(
+          key, "the Trainer's key is cpu_offload, and Accelerate's fsdp_offload_params", tune);
   fsdp.raise_problems();
   fsdp.report_unread_keys({&key_tables("fsdp")}, tune.run);
+}
+
+constexpr const char* kFsdp1Rule =
+    "FSDP1 takes its strategy from Accelerate's fsdp_sharding_strategy";
+
+/// Reads the "fsdp_config" section of Accelerate's file.
+FsdpPlugin read_launcher_fsdp(Config fsdp, FineTune& tune) {
+  const std::int64_t version = tune.fsdp_version = fsdp.count(fsdp_key(fsdp, "version"), 1);
+  const std::string key =
+      fsdp_key(fsdp, version == 2 ? "reshard_after_forward" : "sharding_strategy");
+  FsdpPlugin plugin{.strategy = fsdp.choice(key, kFsdpStrategies, "full_shard"),
+                    .offloads = fsdp.on(fsdp_key(fsdp, "offload_params"))};
+  finish_fsdp_section(fsdp, version == 2 ? "FSDP2 reads fsdp_reshard_after_forward" : kFsdp1Rule,
+                      plugin, tune);
+  return plugin;
+}
+
+/// Applies the Trainer's arguments over the launcher's `plugin`. `fsdp` is their "fsdp_config"
+/// section, and `words` the value of "fsdp", such as {"full_shard", "offload"}.
+void read_argument_fsdp(Config fsdp, const std::vector<std::string>& words, FsdpPlugin& plugin,
+                        FineTune& tune) {
+  const auto has_word = [&](const char* word) { return std::ranges::count(words, word) > 0; };
+  std::string named = "full_shard";
+  for (const std::string& word : words)
+    if (is_listed(lower_case(word), "*_shard shard_grad_op hybrid_shard_zero2")) named = word;
+  const bool is_current = tune.releases.has(Change::kTransformers5);
+  if (is_current || has_word("auto_wrap") || has_word("fsdp2") || has_word("true"))
+    plugin.wrap_policy = "transformer_based_wrap";
+  tune.fsdp_version = fsdp.count(fsdp_key(fsdp, "version"), tune.fsdp_version);
+  plugin.offloads |= fsdp.on(fsdp_key(fsdp, "cpu_offload"), has_word("offload"));
+  std::string key = fsdp_key(fsdp, "reshard_after_forward");
+  if (tune.has_axolotl_fsdp) {
+    key = fsdp.first_of(fsdp_key(fsdp, "sharding_strategy") + " " + key);
+    plugin.offloads |= fsdp.on(fsdp_key(fsdp, "offload_params"));
+  }
+  // Transformers 5 passes FSDP1's strategy in a field that Accelerate 1.13 overrides.
+  const bool is_overridden = is_current && tune.fsdp_version == 1 && !tune.has_axolotl_fsdp;
+  const FsdpStrategy stated = fsdp.choice(key, kFsdpStrategies, named);
+  if (!is_overridden) plugin.strategy = stated;
+  if (stated != plugin.strategy && !fsdp.has(key)) note_ignored_key(named, kFsdp1Rule, tune);
+  finish_fsdp_section(
+      fsdp,
+      is_overridden ? kFsdp1Rule
+                    : "the strategy is that of " + (fsdp.has(key) ? key : "the argument fsdp"),
+      plugin, tune);
+}
+
+void use_fsdp(const FsdpPlugin& plugin, FineTune& tune) {
+  Plan& plan = tune.run.plan;
+  tune.distribution = Distribution::kFsdp;
+  if (plugin.checkpoints && plan.recompute != Recompute::kFull) {
+    plan.recompute = Recompute::kFull;
+    if (tune.fsdp_version == 2 && !tune.has_axolotl_fsdp)
+      tune.set_switch("checkpoints_submodules", true);
+  }
+  if (!plugin.strategy.shards) return;
+  // Without wrapping, the whole model is the root unit, which stays gathered between the passes.
+  // Under FSDP1, the Trainer gives a model with adapters PEFT's policy, which wraps the layers.
+  const bool is_one_unit =
+      plugin.wrap_policy == "no_wrap" && !(tune.fsdp_version == 1 && tune.has_adapters());
+  if (is_one_unit)
+    tune.leave_out(
+        "auto_wrap_policy is NO_WRAP, Accelerate's default: the unsharded gradients of all layers, "
+        "which a model that is one FSDP unit holds together");
+  if (plugin.wrap_policy == "size_based_wrap")
+    tune.leave_out("auto_wrap_policy: each layer is an FSDP unit, whatever its size");
+  plan.zero_stage = 3;
+  plan.replicas.reshard_after_forward = plugin.strategy.reshards && !is_one_unit;
+  if (plugin.offloads) plan.replicas.offload = Offload::kWeights;
+  tune.shards_within_nodes = plugin.strategy.within_nodes;
 }
 
 /// Reads a DeepSpeed config that is used with the Trainer. Settings with the value "auto" are
@@ -150,6 +226,23 @@ Config fsdp_settings(Config& config, FineTune& tune) {
                             .related = {"--set"}});
   }
   return config.below("fsdp_config.");
+}
+
+/// Reads FSDP from Accelerate's file, and then from the Trainer's arguments if `is_in_arguments`.
+void read_fsdp(Config& config, bool is_in_arguments, FineTune& tune) {
+  const bool is_launched =
+      tune.launcher && lower_case(tune.launcher->word("distributed_type")) == "fsdp";
+  const std::int64_t default_version = tune.fsdp_version;
+  FsdpPlugin plugin;
+  if (is_launched) plugin = read_launcher_fsdp(tune.launcher->below("fsdp_config."), tune);
+  if (is_in_arguments) {
+    tune.fsdp_version = default_version;
+    config.require_one_of("fsdp",
+                          "true false full_shard shard_grad_op no_shard hybrid_shard "
+                          "hybrid_shard_zero2 offload auto_wrap fsdp2");
+    read_argument_fsdp(fsdp_settings(config, tune), config.words("fsdp"), plugin, tune);
+  }
+  if (is_launched || is_in_arguments) use_fsdp(plugin, tune);
 }
 
 /// Reads the DeepSpeed config whose path is the value of `key`. A DeepSpeed config given with
@@ -213,6 +306,7 @@ void read_launcher_parallelism(Config& launcher, FrameworkRun& run) {
   run.plan.tp = launcher.count(prefix + "tp_size", 1);
   run.plan.cp = launcher.count(prefix + "cp_size", 1);
   run.shard_groups = launcher.count(prefix + "dp_replicate_size", 1);
+  launcher.require_one_of(prefix + "cp_comm_strategy", "allgather alltoall");
   if (launcher.word(prefix + "cp_comm_strategy") == "alltoall" && run.plan.cp > 1)
     run.plan.cp_exchange = ContextExchange::kRing;
   if (const std::int64_t ranks = launcher.count(prefix + "sp_size", 1); ranks > 1) {
@@ -221,8 +315,8 @@ void read_launcher_parallelism(Config& launcher, FrameworkRun& run) {
   }
 }
 
-/// Reads the Accelerate config `launcher`. If `shards` is false, its FSDP and DeepSpeed sections
-/// are ignored, because the Trainer's arguments override them.
+/// Reads the Accelerate config `launcher`, except for FSDP. If `shards` is false, its DeepSpeed
+/// section is ignored, because the Trainer's arguments override it.
 void read_launcher(Config& launcher, Config& config, bool shards, FineTune& tune) {
   launcher.reject_keys(key_tables("accelerate").rejected);
   const Distribution type = launcher.choice("distributed_type", kDistributedTypes, "no");
@@ -230,18 +324,16 @@ void read_launcher(Config& launcher, Config& config, bool shards, FineTune& tune
   if (is_listed(lower_case(launcher.word("distributed_type")), "no false")) tune.run.num_gpus = 1;
   const Dtype mixed = launcher.choice("mixed_precision", kMixedPrecisions, "no");
   if (mixed == Dtype::kFp8 || (mixed != Dtype::kFp32 && !tune.precision)) tune.precision = mixed;
-  if (launcher.is_used(launcher.first_of("dynamo_config.dynamo_backend dynamo_backend")))
-    tune.set_switch("compile", true);
+  if (const std::string key = launcher.first_of("dynamo_config.dynamo_backend dynamo_backend");
+      launcher.is_used(key))
+    read_compile_backend(launcher, key, tune);
   read_launcher_parallelism(launcher, tune.run);
   // Use Accelerate's gradient_accumulation_steps only if the Trainer's arguments do not set that
   // key.
   constexpr const char* kAccumulation = "deepspeed_config.gradient_accumulation_steps";
-  if (launcher.word(kAccumulation) != "auto" && !config.has("gradient_accumulation_steps"))
+  if (launcher.word(kAccumulation) != "auto" && type == Distribution::kDeepspeed &&
+      !config.has("gradient_accumulation_steps"))
     tune.run.microbatches = launcher.count(kAccumulation, 1);
-  if (shards && type == Distribution::kFsdp) {
-    tune.fsdp_version = 1;
-    read_fsdp(launcher.below("fsdp_config."), {}, tune);
-  }
   if (shards && type == Distribution::kDeepspeed) read_launcher_deepspeed(launcher, tune);
   launcher.raise_problems();
   launcher.report_unread_keys({&key_tables("accelerate")}, tune.run);
@@ -262,14 +354,18 @@ std::optional<ZeroOfName> zero_of_name(const std::string& path) {
 }
 
 void read_trainer_sharding(Config& config, FineTune& tune) {
-  config.find("fsdp_config");
-  const bool has_fsdp = config.is_used("fsdp") || config.has_below("fsdp_config.");
+  const bool has_section =
+      config.is_used("fsdp_config") || !config.below("fsdp_config.").all().empty();
+  const bool has_fsdp = (config.is_used("fsdp") && !config.words("fsdp").empty()) ||
+                        (has_section && tune.has_axolotl_fsdp);
+  if (has_section && !has_fsdp)
+    note_ignored_key("fsdp_config", "the Trainer reads it only with the argument fsdp", tune);
   const bool has_deepspeed = config.is_used("deepspeed") || config.has_below("deepspeed.");
   if (has_fsdp && has_deepspeed)
     return config.refuse("deepspeed", "cannot be used together with FSDP; remove one of them",
                          /*unsupported=*/false);
   if (tune.launcher) read_launcher(*tune.launcher, config, !has_fsdp && !has_deepspeed, tune);
-  if (has_fsdp) read_fsdp(fsdp_settings(config, tune), config.words("fsdp"), tune);
+  if (!has_deepspeed) read_fsdp(config, has_fsdp, tune);
   if (config.has_below("deepspeed."))
     read_deepspeed_settings(config.below("deepspeed."), tune);
   else if (has_deepspeed || (tune.deepspeed && tune.distribution == Distribution::kDdp))

@@ -89,6 +89,7 @@ void read_torchtune_plan(Config& config, FineTune& tune) {
   Plan& plan = run.plan;
   plan.micro_batch_size = config.size("batch_size");
   run.microbatches = config.count("gradient_accumulation_steps", 1);
+  config.require_one_of("ac_mode", "full selective none");
   if (config.on("enable_activation_checkpointing") || config.word("ac_mode") == "full") {
     plan.recompute = Recompute::kFull;
   } else if (config.word("ac_mode") == "selective") {

@@ -30,7 +30,7 @@ void read_trainer_kernels(Config& config, const TrainerDialect& dialect, FineTun
   if (config.word("torch_compile") == "auto" || config.on("torch_compile") ||
       (dialect.compiles_by_backend &&
        (config.is_used("torch_compile_backend") || config.is_used("torch_compile_mode"))))
-    tune.set_switch("compile", true);
+    read_compile_backend(config, "torch_compile_backend", tune);
   // The Trainer takes the labels from the batch to smooth them, so the model returns its logits.
   if (config.number("label_smoothing_factor", 0) > 0) tune.run.training.loss = Loss::kPlain;
 }
@@ -54,12 +54,22 @@ void read_trainer_precision(Config& config, std::optional<bool> bf16, FineTune& 
     if (fp16) tune.precision = Dtype::kFp16;
     if (config.on("bf16", *bf16 && !fp16)) tune.precision = Dtype::kBf16;
   }
-  // The tf32 key affects only fp32 GEMMs, so ignore it if a 16-bit precision is selected.
-  const bool tf32 = config.word("tf32") != "auto" && config.on("tf32");
-  if (!tune.precision && tf32) tune.precision = Dtype::kTf32;
   if (!config.on("fp8")) return;
   tune.precision = Dtype::kFp8;
   tune.run.training.formats.recipe = ScaleRecipe::kCurrent;
+}
+
+/// Selects TF32 for a run that no file gives a lower precision. Accelerate also allows it for every
+/// compiled model.
+void read_tf32(Config& config, FineTune& tune) {
+  const bool is_stated = config.word("tf32") != "auto" && config.on("tf32");
+  if (tune.precision) return;
+  const bool compiles =
+      std::ranges::count(tune.run.switches, std::pair<std::string, bool>("compile", true)) > 0;
+  if (is_stated ||
+      (compiles &&
+       load_topology(tune.options.topology, tune.library).device.peak(Dtype::kTf32).value() > 0))
+    tune.precision = Dtype::kTf32;
 }
 
 /// Returns the per-device evaluation batch size, or 0 if the run does not evaluate or the size is
@@ -89,7 +99,7 @@ void read_trainer_arguments(Config& config, const TrainerDialect& dialect, FineT
   if (config.number("max_steps", 0) > 0) tune.max_steps = config.size("max_steps");
   if (config.number("max_train_samples", 0) > 0)
     tune.max_samples = config.size("max_train_samples");
-  if (dialect.checkpoints && config.on("gradient_checkpointing", *dialect.checkpoints))
+  if (dialect.checkpoints && config.on_unless_null("gradient_checkpointing", *dialect.checkpoints))
     read_checkpointing_options(config, tune);
   tune.eval_batch_size = eval_batch_size(config, dialect);
   read_trainer_precision(config, dialect.bf16, tune);
@@ -101,9 +111,10 @@ void read_trainer_arguments(Config& config, const TrainerDialect& dialect, FineT
   // If mixed precision is off but the model is loaded in a 16-bit dtype, use that dtype as the
   // precision. Without autocast, the model computes in the dtype of its weights.
   if (const Flag* const dtype = config.peek("dtype torch_dtype");
-      dtype != nullptr && !dtype->values.empty() && tune.loads_16_bits &&
-      tune.precision.value_or(Dtype::kTf32) == Dtype::kTf32 && dtype->values[0].ends_with("16"))
+      dtype != nullptr && !dtype->values.empty() && tune.loads_16_bits && !tune.precision &&
+      dtype->values[0].ends_with("16"))
     tune.precision = dtype->values[0].starts_with('b') ? Dtype::kBf16 : Dtype::kFp16;
+  read_tf32(config, tune);
   if (!tune.has_deepspeed_optimizer) read_trainer_optimizer(config, dialect.optimizer_key, tune);
   config.find(dialect.optimizer_key);
 }
@@ -119,6 +130,12 @@ void read_bitsandbytes_keys(Config& config, FineTune& tune) {
     tune.quantize(config.on("use_bnb_nested_quant") ? BaseWeights::kNf4Double : BaseWeights::kNf4,
                   "load_in_4bit");
   if (tune.quantized_by.empty() && in_8_bits) tune.quantize(BaseWeights::kInt8, "load_in_8bit");
+}
+
+void read_compile_backend(Config& config, std::string_view key, FineTune& tune) {
+  constexpr ValueRow<bool> kFusesKernels[] = {{"inductor none", true},
+                                              {"eager aot_eager no false", false}};
+  if (config.choice(key, kFusesKernels, "inductor")) tune.set_switch("compile", true);
 }
 
 void reject_rl(Config& config, std::string_view key) {

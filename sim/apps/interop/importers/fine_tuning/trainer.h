@@ -41,6 +41,9 @@ bool loads_16_bits(const std::string& dtype, const FineTune& tune);
 /// keys are ignored if the checkpoint is already quantized.
 void read_bitsandbytes_keys(Config& config, FineTune& tune);
 
+/// Turns compilation on, unless `key` names a backend of torch.compile that runs the eager kernels.
+void read_compile_backend(Config& config, std::string_view key, FineTune& tune);
+
 /// Throws Error(kUnsupported) if the value of `key` is a method of reinforcement learning.
 void reject_rl(Config& config, std::string_view key);
 

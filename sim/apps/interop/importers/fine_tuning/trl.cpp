@@ -22,8 +22,10 @@ constexpr ValueRow<Loss> kSftLosses[] = {{"chunked_nll", Loss::kChunkedNll},
 constexpr ValueRow<std::string_view> kNamedLaunchers[] = {
     {"single_gpu", R"({"distributed_type": "NO"})"},
     {"multi_gpu", R"({"distributed_type": "MULTI_GPU"})"},
-    {"fsdp1", R"({"distributed_type": "FSDP", "fsdp_config.fsdp_version": 1})"},
-    {"fsdp2", R"({"distributed_type": "FSDP", "fsdp_config.fsdp_version": 2})"},
+    {"fsdp1", R"({"distributed_type": "FSDP", "fsdp_config.fsdp_version": 1, )"
+              R"("fsdp_config.fsdp_auto_wrap_policy": "TRANSFORMER_BASED_WRAP"})"},
+    {"fsdp2", R"({"distributed_type": "FSDP", "fsdp_config.fsdp_version": 2, )"
+              R"("fsdp_config.fsdp_auto_wrap_policy": "TRANSFORMER_BASED_WRAP"})"},
     {"zero1", R"({"distributed_type": "DEEPSPEED", "deepspeed_config.zero_stage": 1})"},
     {"zero2", R"({"distributed_type": "DEEPSPEED", "deepspeed_config.zero_stage": 2})"},
     {"zero3", R"({"distributed_type": "DEEPSPEED", "deepspeed_config.zero_stage": 3})"}};
@@ -112,11 +114,12 @@ void read_trl_dtype(Config& config, FineTune& tune) {
   const std::string key =
       config.first_of("dtype torch_dtype model_init_kwargs.dtype model_init_kwargs.torch_dtype");
   config.require_one_of(key, "auto default bfloat16 float16 float32");
-  tune.loads_16_bits = loads_16_bits(config.word(key, "float32"), tune);
-  if (tune.loads_16_bits && is_listed(config.word(key), "auto default"))
+  const std::string dtype = config.word(key, config.is_null(key) ? kDefaultDtype : "float32");
+  tune.loads_16_bits = loads_16_bits(dtype, tune);
+  if (tune.loads_16_bits && is_listed(dtype, "auto default"))
     tune.assume("weights_dtype", "the checkpoint's dtype has 16 bits", {{"bits", "16"}}, "--set");
   tune.adapters.upcast_frozen = !tune.loads_16_bits && tune.has_adapters();
-  if (!config.has(key))
+  if (!config.has(key) && !tune.loads_16_bits)
     tune.assume("weights_dtype",
                 "TRL loads the weights in fp32; --set dtype=bfloat16 halves their memory",
                 {{"bits", "32"}}, "--set");
@@ -165,7 +168,8 @@ void assume_recent_defaults(Config& config, bool is_dpo, FineTune& tune) {
   const auto add = [&](std::string_view key, const char* setting) {
     if (!config.has(key)) defaults += (defaults.empty() ? "" : ", ") + std::string(setting);
   };
-  add("gradient_checkpointing", "gradient_checkpointing=true");
+  if (!config.is_null("gradient_checkpointing"))
+    add("gradient_checkpointing", "gradient_checkpointing=true");
   if (!config.on("fp16")) add("bf16", "bf16=true");
   if (!is_dpo && !config.on("use_liger_kernel") && !config.on("use_liger"))
     add("loss_type", "loss_type=chunked_nll (nll before 1.7)");
@@ -224,7 +228,7 @@ void read_trl(Config& config, FineTune& tune) {
       {.beta = config.number("beta", 0.1),
        .is_precomputed = config.on("precompute_ref_log_probs"),
        .has_own_reference = config.on("force_use_ref_model") || names_reference_model(config, tune),
-       .disables_dropout = config.on("disable_dropout", true),
+       .disables_dropout = config.on_unless_null("disable_dropout"),
        .uses_liger_loss = config.on("use_liger_loss") ||
                           (config.on("use_liger_kernel") && releases.has(Change::kTrlKeepsDtype))},
       tune);

@@ -40,7 +40,9 @@ std::string accelerate_text_of_name(const std::string& name) {
     return R"({"distributed_type": "DEEPSPEED", "deepspeed_config": {"zero_stage": )" +
            std::to_string(zero->stage) +
            (zero->offloads ? R"(, "offload_optimizer_device": "cpu"}})" : "}}");
-  if (has("fsdp") && !has("offload")) return R"({"distributed_type": "FSDP"})";
+  if (has("fsdp") && !has("offload"))
+    return R"({"distributed_type": "FSDP", )"
+           R"("fsdp_config": {"fsdp_auto_wrap_policy": "TRANSFORMER_BASED_WRAP"}})";
   if (has("multi_gpu") || has("ddp")) return R"({"distributed_type": "MULTI_GPU"})";
   return has("single_gpu") ? R"({"distributed_type": "NO"})" : "";
 }

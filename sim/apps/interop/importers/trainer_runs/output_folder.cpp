@@ -40,6 +40,10 @@ void add_saved(RunFile& file, std::string key, std::string value) {
 }
 
 void add_saved_sharding(Config& saved, RunFile& file) {
+  // Axolotl, whose arguments have sample_packing, applies a key that the Trainer itself ignores.
+  if (const std::string key = "fsdp_config.offload_params";
+      saved.has("sample_packing") && saved.is_used(key))
+    saved.add_derived("fsdp_config.cpu_offload", key, {"true"});
   if (saved.is_used("fsdp"))
     for (const Flag& flag : saved.all())
       if (is_listed(flag.name, "fsdp fsdp_config.*")) file.arguments.push_back(flag);
