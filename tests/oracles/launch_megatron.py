@@ -140,7 +140,7 @@ def start_stages(launch: Json) -> Json:
     return seen
 
 
-if __name__ == "__main__":
+def import_megatron() -> None:
     launch_stand_ins.fake_gpu()
     launch_stand_ins.Packages(
         "transformer_engine_torch transformer_engine.jax triton flash_attn deep_ep_cpp onnx onnxscript transformers "
@@ -149,6 +149,10 @@ if __name__ == "__main__":
     launch_stand_ins.fake_deep_ep()
     import_transformer_engine()
     import_module("pretrain_gpt")
+
+
+if __name__ == "__main__":
+    import_megatron()
     training = import_module("megatron.training.training")
     replace_in_megatron(_compile_dependencies=Idle, set_jit_fusion_options=Idle, _set_cuda_rng_state=Idle,
                         set_ideal_affinity_for_current_gpu=Idle, _ddp_wrap=observe)
