@@ -41,6 +41,16 @@ assert not any([nvml.nvmlInitWithFlags(0), nvml.nvmlDeviceGetHandleByIndex_v2(c_
                 nvml.nvmlDeviceGetIndex(handle, byref(index))])
 print(name.value.decode().upper(), count.value, index.value, nvml.nvmlDeviceGetSerial(handle, name, c_uint(96)))
 """
+DEEPSPEED_RUNNER = """from types import SimpleNamespace
+main = None
+def parse_args(args):
+    return SimpleNamespace(hostfile="", include="", exclude="", num_nodes=3, num_gpus=-1, no_local_rank=True,
+                           module=False, no_python=False, user_script="size.py", user_args=[])
+def fetch_hostfile(file):
+    return {"a": 8, "b": 4}
+def parse_inclusion_exclusion(hosts, include, exclude):
+    return {host: range(slots) for host, slots in hosts.items()}
+"""
 PACKAGES = "apex,bitsandbytes,flash_attn,xformers"
 ADVICE = """from megatron.layers import build
 from stepcast_capture.stand_in import advice_for
@@ -65,6 +75,15 @@ class Launchers(InAFolder):
         capture = self.capture(f"accelerate launch --multi_gpu --num_processes 4 {GPT}", 32)
         self.assertEqual(capture.report["plan"], "dp 32")
         self.assertIn("would start 4 ranks, and --gpus makes them 32", capture.done.stderr)
+
+    def test_launchers_count_the_visible_gpus_and_the_slots_of_each_host(self) -> None:
+        (self.folder / "size.py").write_text("import os; print('ranks', os.environ['WORLD_SIZE'])")
+        (self.folder / "deepspeed/launcher").mkdir(parents=True)
+        (self.folder / "deepspeed/__init__.py").touch()
+        (self.folder / "deepspeed/launcher/runner.py").write_text(DEEPSPEED_RUNNER)
+        for command in ("CUDA_VISIBLE_DEVICES=4,5,6 torchrun --nnode=4 --nproc-p gpu size.py",
+                        "python -m deepspeed.launcher.runner"):
+            self.assertIn("\nranks 12\n", self.capture(command, 0).done.stderr)
 
     def test_a_script_starts_its_own_processes(self) -> None:
         (self.folder / "forking.py").write_text(FORKING_SCRIPT)

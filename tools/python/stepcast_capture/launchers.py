@@ -28,16 +28,22 @@ def _set_variables(settings: Settings) -> None:
     os.environ.update({name: str(value) for name, value in values.items()})
 
 
-def _take_count(settings: Settings, starter: str, nodes: int, per_node: int) -> None:
-    """Sets the world size to the launcher's `nodes` * `per_node`, unless the user passed --gpus, and exports torchrun's
-    environment variables."""
-    count = nodes * per_node
+def _visible_gpus(settings: Settings) -> int:
+    """Returns the number of GPUs that a launcher finds on a node. A variable that hides all GPUs is ignored."""
+    visible = os.environ.get("CUDA_VISIBLE_DEVICES", "")
+    return settings.gpus_per_node if visible in ("", "-1") else len(visible.strip(",").split(","))
+
+
+def _take_count(settings: Settings, starter: str, nodes: list[int]) -> None:
+    """Sets the world size to the sum of the ranks on the launcher's `nodes`, unless the user passed --gpus, and exports
+    torchrun's environment variables."""
+    count = sum(nodes)
     if not settings.gpus_are_stated:
         settings.gpus = count
     elif count != settings.gpus:
         say(f"{starter} would start {count} ranks, and --gpus makes them {settings.gpus}")
-    if nodes > 1 and per_node != settings.gpus_per_node:
-        say(f"{starter} would start {per_node} ranks on a node, but the prediction fills nodes of "
+    if len(nodes) > 1 and (others := set(nodes) - {settings.gpus_per_node}):
+        say(f"{starter} would start {min(others)} ranks on a node, but the prediction fills nodes of "
             f"{settings.gpus_per_node}")
     _set_variables(settings)
 
@@ -52,7 +58,7 @@ def _run(words: list[str], is_python: bool) -> None:
 def _torchrun(settings: Settings, api: Any) -> None:
     @replaces(api, "launch_agent")
     def launch_agent(call: Call, config: Any, entrypoint: Any, args: list[Any]) -> None:
-        _take_count(settings, "the launcher", config.max_nodes, config.nproc_per_node)
+        _take_count(settings, "the launcher", [config.nproc_per_node] * config.max_nodes)
         words = [word.replace("${local_rank}", str(local_rank(settings))) if isinstance(word, str) else word
                  for word in args]
         if callable(entrypoint):
@@ -67,7 +73,7 @@ def _accelerate(settings: Settings, launch: Any) -> None:
         words, variables = launch.prepare_simple_launcher_cmd_env(args)
         os.environ.update(variables)
         if settings.gpus_are_stated and settings.gpus > 1:
-            _take_count(settings, "accelerate", 1, 1)
+            _take_count(settings, "accelerate", [1])
         else:
             settings.gpus = 1
         _run(words[not args.no_python:], not args.no_python)
@@ -79,12 +85,16 @@ def _accelerate(settings: Settings, launch: Any) -> None:
 def _deepspeed(settings: Settings, runner: Any) -> None:
     def main(args: list[str] | None = None) -> None:
         options = runner.parse_args(args)
-        visible = os.environ.get("CUDA_VISIBLE_DEVICES", "")
-        hosts = runner.fetch_hostfile(options.hostfile) or {
-            "localhost": settings.gpus_per_node if options.include or not visible else len(visible.split(","))}
-        slots = list(runner.parse_inclusion_exclusion(hosts, options.include, options.exclude).values())
-        _take_count(settings, "deepspeed", options.num_nodes if options.num_nodes > 0 else len(slots),
-                    options.num_gpus if options.num_gpus > 0 else len(slots[0]))
+        has_filter, has_count = options.include or options.exclude, max(options.num_nodes, options.num_gpus) >= 0
+        if has_filter and has_count:
+            fail("deepspeed takes either --include or --exclude, or --num_nodes and --num_gpus; remove one kind", USAGE)
+        hosts = runner.fetch_hostfile(options.hostfile)
+        local = {"localhost": settings.gpus_per_node if has_filter or has_count else _visible_gpus(settings)}
+        slots = runner.parse_inclusion_exclusion(hosts or local, options.include, options.exclude).values()
+        nodes = [options.num_gpus if options.num_gpus > 0 else len(each) for each in slots]
+        if options.num_nodes > 0:  # The host file may exist only on the cluster.
+            nodes = nodes[:options.num_nodes] if hosts else nodes * options.num_nodes
+        _take_count(settings, "deepspeed", nodes)
         rank = [] if options.no_local_rank else [f"--local_rank={local_rank(settings)}"]
         _run(["-m"] * options.module + [options.user_script, *rank, *options.user_args], not options.no_python)
 
@@ -94,7 +104,7 @@ def _deepspeed(settings: Settings, runner: Any) -> None:
 def _own_ranks(settings: Settings, multiprocessing_of_torch: Any) -> None:
     def run_own_rank(fn: Any, args: tuple[Any, ...] = (), nprocs: int = 1, *others: Any, **options: Any) -> None:
         if not settings.gpus_are_stated:
-            _take_count(settings, "the script", 1, nprocs)
+            _take_count(settings, "the script", [nprocs])
         fn(settings.rank % nprocs, *args)
 
     replace(multiprocessing_of_torch, spawn=run_own_rank, start_processes=run_own_rank)
@@ -116,7 +126,7 @@ def join(settings: Settings, rank: Any, size: Any, source: str) -> None:
 
 def install(settings: Settings, program: Program) -> None:
     if program.is_launcher and not settings.gpus_are_stated:
-        settings.gpus = settings.gpus_per_node  # By default, launchers use every GPU of the node.
+        settings.gpus = _visible_gpus(settings)  # By default, launchers use every visible GPU of the node.
     elif settings.gpus > 1 and not program.is_launcher:
         _set_variables(settings)
     # During a capture, replace multiprocessing's spawn with fork, so that children inherit the recorder and its fake

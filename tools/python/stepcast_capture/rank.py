@@ -83,7 +83,6 @@ class Rank:
         if isinstance(sys.stdout, io.TextIOWrapper):  # Flush every line, since stepcast reads stdout through a pipe.
             sys.stdout.reconfigure(line_buffering=True)
         random.seed(0)
-        launchers.install(settings, program)
         self._report_errors_of_children()
         trackers.turn_off(settings.folder)
         bypasses.install(settings.folder)
@@ -96,6 +95,7 @@ class Rank:
         if is_fake:
             native.hide_gpus(settings)
             stand_in.install(settings.stand_ins)
+        launchers.install(settings, program)  # It reads CUDA_VISIBLE_DEVICES, which hide_gpus() restores.
         after_import("torch", self._start_session, before=lambda: native.load(settings) if is_fake else None)
         if not settings.measured_steps:
             fast_imports.install()
