@@ -126,7 +126,7 @@ class Pitfalls(InAFolder):
         self.assertIn("guessed_value", [note["code"] for note in branching.report["coded_notes"]])
 
     def test_masks_without_weights_are_known_and_positions_are_no_tokens(self) -> None:
-        capture = self.capture("masks.py", 1)
+        capture = self.capture("masks.py", 2)
         [warning] = capture.warnings
         self.assertRegex(warning, r"^masks.py:\d+: .* a mask selects all")
         self.assertEqual(capture.gemm_flops(), 6 * 32 * 20 * 64 * 4096)  # The head gets 20 tokens of each row.

@@ -139,6 +139,8 @@ class Collectives:
             (self.mailbox.send if kind == "send" else self.mailbox.receive)(peer, outputs)
         elif kind != "broadcast":
             self._share_values(kind, len(group.ranks), inputs, outputs, named.get("reduce_op"))
+        elif inputs is not outputs or named.get("root_rank") != process_group.rank():
+            self._recorder.values.drop_large(outputs)
         if not log.is_on_device(outputs[0]):
             return 0
         site = self._recorder.sites.here()

@@ -16,7 +16,7 @@ from stepcast_capture.settings import Settings
 
 Tensor = Any
 _KERNELS = torch.library.Library("aten", "IMPL")  # Kernels stay registered only while this object lives.
-WITHOUT_EFFECT = ("_lazy_init init _lazy_call set_device manual_seed manual_seed_all seed set_rng_state "
+WITHOUT_EFFECT = ("_lazy_init init _lazy_call set_device seed set_rng_state "
                   "set_rng_state_all ipc_collect reset_peak_memory_stats reset_max_memory_allocated "
                   "reset_accumulated_memory_stats set_sync_debug_mode").split()
 ALWAYS_ZERO = ("current_device _exchange_device _maybe_exchange_device memory_allocated memory_reserved "

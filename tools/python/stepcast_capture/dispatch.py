@@ -114,7 +114,8 @@ class FakeGpu(Recorder):
                 self._note_gpu_of_weights(kwargs["device"].index or 0)
             kwargs["device"] = GPU
         elif not any(map(is_fake, inputs)):
-            return self.host.run(func, args, kwargs, inputs)
+            result = self.host.run(func, args, kwargs, inputs)
+            return self.host.guessed(result) if any(map(self.host.is_unknown, inputs)) else result
         if target == "meta":
             return torch.empty(args[0].shape, dtype=kwargs.get("dtype") or args[0].dtype, device="meta")
         if name in COMPARES_OR_READS or target == "cpu" or name == "copy_" and not is_fake(args[0]):
@@ -253,7 +254,8 @@ class FakeGpu(Recorder):
             return self.host.without_values(args[0] if name == "copy_" else torch.empty_strided(
                 args[0].shape, torch.empty_like(self.values.get(args[0]), device="meta").stride(),
                 dtype=kwargs.get("dtype") or args[0].dtype, device="cpu"))
-        return func(*tree_map_only(FakeTensor, self.values.read, args), **kwargs)
+        result = func(*tree_map_only(FakeTensor, self.values.read, args), **kwargs)
+        return result if is_known else self.host.guessed(result)
 
     def _upload(self, name: str, args: Arguments, kwargs: Keywords) -> Tensor:
         source = args[1] if name == "copy_" else args[0]
@@ -264,7 +266,7 @@ class FakeGpu(Recorder):
             self.record("host_to_device", [], [result], pinned.copy_arguments(source, _blocks(args, kwargs)))
             if _blocks(args, kwargs):
                 self.log.add("sync", self.log.stream)
-        if source.is_meta or self.host.lacks_values(source):
+        if source.is_meta or self.host.is_unknown(source):
             self.values.drop([result])
         else:
             self.values.put(result, source)

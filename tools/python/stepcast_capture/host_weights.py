@@ -7,6 +7,8 @@ from typing import Any
 
 import torch
 
+from stepcast_capture.values import MAX_FLOATS, tensors_in
+
 Tensor = Any
 LEAST_ELEMENTS = 1 << 16
 LEAST_MAPPED_ZEROS = 1 << 24
@@ -34,6 +36,7 @@ def _mapped_zeros(name: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> T
 class HostWeights:
     def __init__(self) -> None:
         self._storages: weakref.WeakSet[Any] = weakref.WeakSet()  # the storages whose initialization was skipped
+        self._guessed: weakref.WeakSet[Any] = weakref.WeakSet()  # the storages that were computed from unknown values
 
     @staticmethod
     def is_large(tensor: Tensor) -> bool:
@@ -45,6 +48,15 @@ class HostWeights:
     def without_values(self, tensor: Tensor) -> Tensor:
         self._storages.add(tensor.untyped_storage())
         return tensor
+
+    def is_unknown(self, tensor: Tensor) -> bool:
+        return self.lacks_values(tensor) or tensor.layout == torch.strided and tensor.untyped_storage() in self._guessed
+
+    def guessed(self, result: Any) -> Any:
+        """Returns `result`, whose larger floating-point tensors stay unknown if they are copied to the GPU."""
+        self._guessed.update(each.untyped_storage() for each in tensors_in([result]) if each.layout == torch.strided
+                             and each.is_floating_point() and each.numel() > MAX_FLOATS)
+        return result
 
     def run(self, func: Any, args: tuple[Any, ...], kwargs: dict[str, Any], inputs: list[Tensor]) -> Any:
         """Runs an operator on CPU tensors. To save memory, skips the random initialization of large tensors, as well as

@@ -86,7 +86,7 @@ def _record_triton_launches(gpu: FakeGpu, runtime: Any) -> None:
         name = getattr(kernel, "base_fn", kernel.fn).__name__
         tensors = [value for value in (*args, *kwargs.values()) if isinstance(value, torch.Tensor)]
         gpu.record(f"triton.{name}", tensors, [], {})
-        gpu.values.drop(tensor for tensor in tensors if not gpu.values.knows([tensor]))  # It may write deferred ones.
+        gpu.values.drop_large(tensors)
 
     for launcher in (runtime.JITFunction, runtime.Autotuner):
         replace(launcher, run=launch)

@@ -8,11 +8,12 @@ from collections.abc import Callable, Iterator
 from typing import Any, NoReturn
 
 import torch
+from torch.utils.weak import WeakIdKeyDictionary
 
 from stepcast_capture import nvml, stand_in
 from stepcast_capture.call_site import source_line
 from stepcast_capture.guesses import Findings
-from stepcast_capture.patching import replace, replace_if_present, returning, supply
+from stepcast_capture.patching import Call, replace, replace_if_present, replaces, returning, supply
 from stepcast_capture.settings import UNSUPPORTED, Settings, fail
 from stepcast_capture.streams import Stream, StreamContext
 from stepcast_capture.values import tensors_in
@@ -49,14 +50,36 @@ class _AnyGenerator(type(torch._C.Generator)):  # type: ignore[misc]
 
 
 class Generator(torch._C.Generator, metaclass=_AnyGenerator):
-    """Stands in for a CUDA generator: a CPU generator that reports the device "cuda". Fake tensors draw no random
-    numbers from it."""
+    """Stands in for a CUDA generator: a CPU generator that reports the device "cuda"."""
 
     def __new__(cls, device: Any = "cpu") -> Any:
         is_for_gpu = torch.device(device or "cpu").type == "cuda"
         return super().__new__(cls, "cpu") if is_for_gpu else torch._C.Generator(device or "cpu")
 
     device = property(lambda self: torch.device("cuda", 0))
+
+
+def _follow_default_generator() -> None:
+    """Gives the GPU a separate stream of random numbers. It is saved and restored with the CPU's state, since
+    activation checkpointing saves no state of a GPU that is not initialized."""
+    saved = WeakIdKeyDictionary()
+
+    def manual_seed(seed: int) -> None:
+        stand_in.gpu.values.random_state = int(seed), 0
+
+    def save(call: Call) -> Any:
+        saved[state := call()] = stand_in.gpu.values.random_state
+        return state
+
+    def restore(call: Call, new_state: Any) -> None:
+        call()
+        stand_in.gpu.values.random_state = saved.get(new_state, stand_in.gpu.values.random_state)
+
+    for module in (torch.cuda, torch.cuda.random):
+        replace(module, manual_seed=manual_seed, manual_seed_all=manual_seed)
+    for module in (torch, torch.random):
+        replaces(module, "get_rng_state")(save)
+        replaces(module, "set_rng_state")(restore)
 
 
 def _refusing(name: str, original: Any) -> Any:
@@ -76,7 +99,9 @@ def _without_pool(pool: Any, device: Any = None) -> Iterator[None]:
 
 def _compiled_kernel(kernel_source: str, kernel_name: str, *options: Any, **keywords: Any) -> Any:
     def launch(*sizes: Any, **arguments: Any) -> None:
-        stand_in.gpu.record(f"cuda.{kernel_name}", tensors_in([*sizes, *arguments.values()]), [], {})
+        tensors = tensors_in([*sizes, *arguments.values()])
+        stand_in.gpu.record(f"cuda.{kernel_name}", tensors, [], {})
+        stand_in.gpu.values.drop_large(tensors)
 
     setattr(launch, "set_shared_memory_config", returning(None))
     return launch
@@ -119,6 +144,7 @@ def install(settings: Settings, findings: Findings) -> None:
                "StreamContext": StreamContext, "_compile_kernel": _compiled_kernel}
     for module in (torch.cuda, torch.cuda.memory, torch.cuda.random, torch.cuda.profiler):
         replace_if_present(module, **members)
+    _follow_default_generator()
     replace(torch, Generator=Generator)
     supply(torch.cuda, default_generators=(Generator("cuda"),))
     replace_if_present(torch.accelerator, get_memory_info=returning((settings.memory_bytes, settings.memory_bytes)),

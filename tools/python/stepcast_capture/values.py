@@ -6,15 +6,16 @@ only when a small tensor or a shape depends on them.
 """
 from __future__ import annotations
 
-import functools
 import math
 import operator
 import re
+import weakref
 from collections.abc import Callable, Iterable
 from typing import Any
 
 import torch
 from torch._subclasses.fake_tensor import FakeTensor
+from torch.utils._python_dispatch import _disable_current_modes
 from torch.utils._pytree import tree_leaves, tree_map_only
 
 Tensor = Any
@@ -23,6 +24,7 @@ OVERWRITES = ("copy_", "fill_", "zero_")
 RANDOM_FILLS = ("uniform_", "normal_", "bernoulli_", "exponential_", "random_")
 NEVER_DEFERRED = re.compile(r"mm$|convolution|attention|dist|backward")  # These operators are slow on a CPU.
 MAX_DEFERRED_DEPTH = 100  # A longer chain of deferred values is computed, which frees their operands.
+MAX_DEFERRED_BYTES = 1 << 29  # If deferred values hold more host memory, the oldest ones become unknown.
 # GradScaler operators that are treated as leaving all known values unchanged, since all gradients are assumed finite.
 KEEPS_VALUES = ("_amp_foreach_non_finite_check_and_unscale_", "_amp_update_scale_")
 # The operators with which an MoE router chooses experts, and the position of their argument `dim`.
@@ -70,6 +72,16 @@ def _viewer(tensor: Tensor) -> Callable[[Any], Tensor]:
     return lambda storage: torch.empty(0, dtype=dtype, device="cpu").set_(storage, *layout)
 
 
+def _ones_like(tensor: Tensor) -> Tensor:
+    return torch.ones((), dtype=tensor.dtype, device="cpu").expand(tensor.shape)
+
+
+def _copy_of(tensor: Tensor) -> Tensor:
+    """Returns a copy in a bytearray. The aligned blocks of clone() are not reused by glibc for copies of equal size."""
+    buffer = torch.frombuffer(bytearray(tensor.nbytes + tensor.element_size()), dtype=tensor.dtype)  # never empty
+    return buffer[:-1].view(tensor.shape).copy_(tensor)
+
+
 def _zeros(size: int) -> Any:
     return torch.zeros(size, dtype=torch.uint8, device="cpu").untyped_storage()
 
@@ -104,6 +116,8 @@ class KnownValues:
     def __init__(self, on_even_routing: Callable[[], None], is_in_model: Callable[[], bool]) -> None:
         self._storages: dict[int, Any] = {}  # maps the address of a fake storage to a real CPU storage with its values
         self._deferred: dict[int, _Deferred] = {}  # the same mapping for CPU storages that are not yet computed
+        self._deferred_bytes = 0
+        self.random_state = 0, 0  # the seed of the GPU's default generator, and the number of draws since it was set
         self._on_even_routing, self._is_in_model = on_even_routing, is_in_model
         self._routed: set[int] = set()  # the storages whose values depend on the assumed, evenly balanced MoE routing
         # For tensors whose elements all have the same value: maps the storage address to that value (_follow_flags()).
@@ -121,17 +135,17 @@ class KnownValues:
     def resolve(self, tensors: Iterable[Tensor]) -> None:
         """Computes the deferred values among `tensors`, which are then known."""
         for key in map(_key, filter(is_fake, tensors)):
-            if key in self._deferred and (storage := self._deferred.pop(key).get()) is not None:
-                self._storages[key] = storage.clone()  # Deferred operators may still read the original.
+            if key in self._deferred:
+                with _disable_current_modes():
+                    if (storage := self._deferred.pop(key).get()) is not None:
+                        self._storages[key] = storage.clone()  # Deferred operators may still read the original.
 
     def get(self, tensor: Tensor) -> Tensor:
         """Returns the value of `tensor` on the CPU, or ones if it is not known."""
         if not is_fake(tensor):
             return tensor
         storage = self._storages.get(_key(tensor))
-        if storage is None:
-            return torch.ones((), dtype=tensor.dtype, device="cpu").expand(tensor.shape)
-        return _viewer(tensor)(storage)
+        return _ones_like(tensor) if storage is None else _viewer(tensor)(storage)
 
     def read(self, tensor: Tensor) -> Tensor:
         """Returns the tensor's value on the CPU when the script itself reads it, as in float(tensor). Unlike get(), it
@@ -139,9 +153,12 @@ class KnownValues:
         # Do not warn for a floating-point value, such as an accuracy, since it does not change the step's work.
         if is_fake(tensor) and _key(tensor) in self._routed and not tensor.is_floating_point():
             self._on_even_routing()
+        self.resolve([tensor])
         return self.get(tensor)
 
     def put(self, tensor: Tensor, value: Tensor, of_any_size: bool = False) -> None:
+        if is_fake(tensor) and _is_small(tensor):
+            self.resolve([tensor])  # It may be an integer view of deferred floats.
         if is_fake(tensor) and not self.knows([tensor]) and (of_any_size or _is_small(tensor)):
             self._storages[_key(tensor)] = _zeros(tensor.untyped_storage().nbytes())
         if self._flags and is_fake(tensor):
@@ -156,6 +173,10 @@ class KnownValues:
     def drop(self, tensors: Iterable[Tensor]) -> None:
         for tensor in filter(is_fake, tensors):
             self.forget(_key(tensor))
+
+    def drop_large(self, tensors: Iterable[Tensor]) -> None:
+        """Forgets the larger floating-point tensors among those that a custom kernel or another rank may write."""
+        self.drop(tensor for tensor in tensors if is_fake(tensor) and not _is_small(tensor))
 
     def follow(self, func: Any, args: tuple[Any, ...], kwargs: dict[str, Any], inputs: list[Tensor],
                outputs: list[Tensor]) -> None:
@@ -181,7 +202,7 @@ class KnownValues:
             self.drop(outputs)
         elif not self.knows(needed) or not (is_cast or all(map(_is_small, outputs))):
             self._defer(func, args, kwargs, inputs[1:] if name in RANDOM_FILLS else needed, outputs)
-        elif values := _computed(func, *tree_map_only(FakeTensor, self.get, (args, kwargs))):
+        elif values := _computed(func, self._seed(func, kwargs), *tree_map_only(FakeTensor, self.get, (args, kwargs))):
             for tensor, value in zip(outputs, values):
                 self.put(tensor, value, is_cast)
         else:
@@ -189,26 +210,52 @@ class KnownValues:
         if is_routed:
             self._routed.update(key for key in map(_key, outputs) if key in self._storages or key in self._deferred)
 
+    def _seed(self, func: Any, kwargs: dict[str, Any]) -> int | None:
+        """Advances the generator of a random operator, and returns a seed for it. Returns None for other operators."""
+        if torch.Tag.nondeterministic_seeded not in func.tags:
+            return None
+        if kwargs.get("generator") is not None:
+            return int(torch.randint(1 << 31, (), generator=kwargs["generator"], device="cpu"))
+        self.random_state = self.random_state[0], self.random_state[1] + 1
+        return hash(self.random_state)
+
     def _can_compute(self, tensors: list[Tensor]) -> bool:
-        return all((self.knows([each]) or _key(each) in self._deferred) and not _is_learned(each) for each in tensors)
+        # Count elements too, since a small storage may be expanded, as the gradient of a sum is.
+        return all((self.knows([each]) or _key(each) in self._deferred) and not _is_learned(each) and
+                   each.numel() <= MAX_INTEGERS for each in tensors)
+
+    def _counted(self, tensor: Tensor) -> Tensor:
+        """Returns `tensor`, whose storage counts against MAX_DEFERRED_BYTES for as long as it lives."""
+        def add(size: int) -> None:
+            self._deferred_bytes += size
+
+        storage = tensor.untyped_storage()
+        add(storage.nbytes())
+        weakref.finalize(storage, add, -storage.nbytes())
+        return tensor
 
     def _snapshot(self, tensor: Tensor) -> _Deferred:
         """Returns the present value of `tensor`, which later writes do not change, or ones if it has none."""
         if is_fake(tensor) and _key(tensor) in self._deferred:
             return _Deferred(_viewer(tensor), self._deferred[_key(tensor)])
-        value = self.get(tensor).detach().clone() if self.knows([tensor]) else self.get(tensor)
+        value = self._counted(_copy_of(self.get(tensor))) if self._can_compute([tensor]) else _ones_like(tensor)
         return _Deferred(lambda: value)
 
     def _put_deferred(self, tensor: Tensor, value: _Deferred) -> None:
         key, size, view = _key(tensor), tensor.untyped_storage().nbytes(), _viewer(tensor)
-        known = self._storages.get(key)
-        # Writing a slice keeps the rest of the storage, so the rest must have values too.
-        before = _Deferred(functools.partial(_zeros, size)) if tensor.nbytes == size else \
-            self._deferred.get(key) if known is None else _Deferred(lambda: known)
-        self.forget(key)
-        if before:
-            self._deferred[key] = _Deferred(lambda old, new: view(old.clone()).copy_(new).untyped_storage(),
-                                            before, value)
+        if tensor.nbytes == size:
+            self.forget(key)
+            while self._deferred and self._deferred_bytes > MAX_DEFERRED_BYTES:
+                self.forget(next(iter(self._deferred)))
+            self._deferred[key] = _Deferred(lambda new: self._counted(view(_zeros(size)).copy_(new)).untyped_storage(),
+                                            value)
+            return
+        # Write a slice at once, since deferring it would copy the whole storage for each slice.
+        self.resolve([tensor])
+        if self.knows([tensor]) and (new := value.get()) is not None:
+            self.put(tensor, new)
+        else:
+            self.forget(key)
 
     def _defer(self, func: Any, args: tuple[Any, ...], kwargs: dict[str, Any], needed: list[Tensor],
                outputs: list[Tensor]) -> None:
@@ -219,13 +266,10 @@ class KnownValues:
             return
         operands = tree_map_only(torch.Tensor, self._snapshot, (args, kwargs))
         # Draw the seed now, so that activation checkpointing gets the same numbers when it repeats the operator.
-        seed = int(torch.randint(1 << 31, (), device="cpu")) if torch.Tag.nondeterministic_seeded in func.tags else 0
+        seed = self._seed(func, kwargs)
 
         def compute(*_: Tensor) -> list[Tensor] | None:
-            state = torch.get_rng_state()
-            torch.default_generator.manual_seed(seed)
-            values = _computed(func, *tree_map_only(_Deferred, _Deferred.get, operands))
-            torch.set_rng_state(state)
+            values = _computed(func, seed, *tree_map_only(_Deferred, _Deferred.get, operands))
             return values if values and [value.shape for value in values] == shapes else None
 
         shapes = [tensor.shape for tensor in outputs]
@@ -266,16 +310,23 @@ class KnownValues:
         return True
 
 
-def _computed(func: Any, args: tuple[Any, ...], kwargs: dict[str, Any]) -> list[Tensor] | None:
+def _computed(func: Any, seed: int | None, args: tuple[Any, ...], kwargs: dict[str, Any]) -> list[Tensor] | None:
     """Runs an operator on CPU tensors, which it leaves unchanged. Returns None if it cannot run there."""
     if func._schema.is_mutable:
         args, kwargs = tree_map_only(torch.Tensor, torch.clone, (args, kwargs))
-    kwargs.pop("generator", None)
+    if "generator" in kwargs:
+        kwargs["generator"] = None
     if "device" in kwargs:
         kwargs["device"] = torch.device("cpu")
     if func._opname == "histc":  # Convert to double, since the CPU kernel of histc takes only floats.
         args = (args[0].double(), *args[1:])
+    if seed is not None:
+        state = torch.default_generator.get_state()
+        torch.default_generator.manual_seed(seed)
     try:
         return tensors_in([func(*args, **kwargs)]) or None
     except (RuntimeError, IndexError):
         return None
+    finally:
+        if seed is not None:
+            torch.default_generator.set_state(state)
