@@ -106,7 +106,7 @@ class Edits(unittest.TestCase):
         file = self.folder / name
         file.write_bytes(text.encode())
         comments = [line.partition("  # ")[2].split() for line in text.splitlines()]
-        request = {"folder": str(self.folder), "hunks": [], "rule": rule, "files": [], "changes": [
+        request = {"folder": str(self.folder), "hunks": [], "rule": rule, "files": [str(file)], "changes": [
             {"action": action, "file": str(file), "arguments": arguments,
              "lines": [next(n for n, words in enumerate(comments, 1) if mark in words) for mark in marks]}
             for action, marks, *arguments in changes]}
@@ -181,11 +181,18 @@ class Edits(unittest.TestCase):
             answer = self.answer(text.format(more), ("insert", "a", "net.compile()"), rule="compile")
             self.assertEqual((answer["flag"], answer["switch"], bool(answer["diff"])), expected)
 
+    def test_an_edit_on_the_command_line_has_the_conditions_of_its_rule(self) -> None:
+        text = "def forward(self):\n    self.calls += 1\ndef on_epoch_end(net):\n    net.register_forward_hook(f)\n"
+        self.assertIn("changes state", self.answer(text, rule="checkpointing")["reason"])
+        self.assertIn("may add a hook", self.answer(text, rule="compile")["reason"])
+        for rule in ("fused_optimizer", "autocast"):
+            self.assertEqual(self.answer(text, rule=rule)["diff"], "")
+
     def test_a_compilers_failure_is_summarized_by_its_cause(self) -> None:
         code = ("from stepcast_capture.errors import message_of\nerror = RuntimeError('the backend raised:')\n"
                 "error.inner_exception = KeyError(7)\nprint(message_of(error, 'failed', ''))")
         text = subprocess.check_output([PYTHON, "-B", "-c", code], cwd=EDITOR.parents[2], text=True)
-        self.assertEqual(text.splitlines()[0], "failed: KeyError: 7.")
+        self.assertEqual(text.splitlines()[0], "failed: RuntimeError: the backend raised: KeyError: 7.")
 
     def test_a_crash_of_the_patcher_is_not_blamed_on_the_script(self) -> None:
         self.assertIn("stepcast's patcher has a bug", self.edited("a()  # a\n", ("unknown", "a")))

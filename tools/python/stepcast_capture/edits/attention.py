@@ -11,8 +11,9 @@ import math
 import re
 from typing import Any
 
-from stepcast_capture.edits.causal_masks import constant, has_only_zeros_and_ones, triangle
-from stepcast_capture.edits.program import changed_by, enclosing, is_stored, nodes_in, root_of
+from stepcast_capture.edits.causal_masks import (HIDES, constant, has_only_zeros_and_ones, require_same_hidden_rows,
+                                                 triangle)
+from stepcast_capture.edits.program import changed_by, enclosing, is_gemm, is_stored, nodes_in, origins_of, root_of
 from stepcast_capture.edits.source import (ATOMS, NoPatch, Source, ancestors, called_name, names_in, parent_of,
                                            variables_in)
 
@@ -21,7 +22,6 @@ SWAPS_LAST_TWO = (r"transpose\((-[12], -[12]|[23], [23])\)", r"permute\(0, 1, 3,
 SWAPS_LAST_TWO_OF_THREE = (r"transpose\((-[12], -[12]|[12], [12])\)", r"permute\(0, 2, 1\)")
 # The sizes of the scores that the queries or the keys have too.
 SIZE = r"(?:size\(|shape\[)-([12])[)\]]"
-HIDES = -1e4  # A score of this value or less gets no weight in the softmax.
 
 
 @dataclasses.dataclass(frozen=True)
@@ -292,8 +292,7 @@ class Attention:
             self._key = f"{self._source.operand(key)}.mT.contiguous()"
 
     def _has_gemm(self, node: ast.AST) -> bool:
-        return any(isinstance(getattr(each, "op", None), ast.MatMult) or
-                   called_name(each) in ("matmul", "bmm", "einsum") for each in ast.walk(node))
+        return any(map(is_gemm, ast.walk(node)))
 
     def _arithmetic(self, node: Any) -> None:
         is_left = self._uses_scores(node.left) if self._query else self._has_gemm(node.left)
@@ -327,6 +326,9 @@ class Attention:
                 self._uses_scores(factor) or self._is_conditional and constant(factor) is None and \
                 not re.fullmatch(r"(1(\.0)? / )?(math\.sqrt|float)\(.*\)( \*\* \S+)?", ast.unparse(factor)):
             raise self._reject(node)
+        program = self._source.program
+        program.forbid((each for each in origins_of(factor) if isinstance(each, ast.Attribute) and
+                        called_name(program.only_value(each)) == "Parameter"), "is a weight, but SDPA's scale is fixed")
         self._reads_later(factor)
         self._scale = self._source.text(factor) if operator == "*" and not self._scale else \
             f"{f'({self._scale})' if self._scale else '1'} {operator} {self._source.operand(factor)}"
@@ -412,8 +414,12 @@ class Attention:
         if assignments(last):
             source.insert_before(last, list(map(self._without_scores, assignments(last))))
         if is_causal or not masks:
-            return self._query, ["is_causal=True"] * is_causal
+            # A mask that is cut to one query is broadcast over all keys, as in decoding with a KV cache.
+            is_cut = is_causal and bool(variables_in(masks[0].node) - {"self"})
+            causal = "is_causal=True" + f" if {self._like_scores()}.size(-2) > 1 else False" * is_cut
+            return self._query, [causal] * is_causal
         if masks[0].fill == -math.inf:
+            require_same_hidden_rows(source.program, as_bias)
             return self._query, [f"attn_mask={name}"]
         # With a finite fill, the script averages all values for such a query, whereas SDPA would return zeros.
         query, empty = source.unused_name("sdpa_query", last), source.unused_name("all_masked", last)

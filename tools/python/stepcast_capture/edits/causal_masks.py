@@ -4,14 +4,16 @@ from __future__ import annotations
 import ast
 import math
 import operator
+import re
 from typing import Any
 
-from stepcast_capture.edits.program import Program, is_called, is_stored
+from stepcast_capture.edits.program import METADATA, Program, enclosing, is_called, is_stored
 from stepcast_capture.edits.source import Source, called_name, name_of, parent_of
 
 # A square matrix with one value on and below its diagonal, and another above it.
 Triangle = tuple[float, float]
 FLOAT_MAX = 3.4028234663852886e38
+HIDES = -1e4  # A score of this value or less gets no weight in the softmax.
 KEEPS_VALUES = ("view", "reshape", "unsqueeze", "to", "cuda", "float", "type_as", "contiguous", "clone", "detach")
 OPERATORS: dict[type, Any] = {ast.Eq: operator.eq, ast.NotEq: operator.ne, ast.Sub: operator.sub,
                               ast.Mult: operator.mul, ast.Gt: operator.gt, ast.Lt: operator.lt}
@@ -23,6 +25,9 @@ def constant(node: ast.AST) -> float | None:
         return node.value
     if isinstance(node, ast.UnaryOp) and isinstance(node.op, ast.USub):
         return None if (value := constant(node.operand)) is None else -value
+    if isinstance(node, ast.BinOp) and isinstance(node.op, ast.Pow):
+        base, exponent = constant(node.left), constant(node.right)
+        return math.pow(base, exponent) if base in (2, 10) and exponent and exponent < 128 else None
     if isinstance(node, ast.Attribute):
         limits = {"min": -FLOAT_MAX, "max": FLOAT_MAX} if called_name(node.value) == "finfo" else {"inf": math.inf}
         return limits.get(node.attr)
@@ -31,11 +36,31 @@ def constant(node: ast.AST) -> float | None:
     return None
 
 
+def require_same_hidden_rows(program: Program, is_added: bool) -> None:
+    """Any later batch may hide all keys of a query. With -inf, the script then gets NaN and SDPA zeros. With a finite
+    value that is added, the fused kernels compute other gradients."""
+    def size(node: Any) -> float:
+        return abs(constant(program.only_value(node) if isinstance(node, (ast.Name, ast.Attribute)) else node) or
+                   constant(node) or 0)
+
+    def may_hide(node: Any) -> bool:
+        kind = type(getattr(node, "op", None))
+        if kind is ast.Mult and any(isinstance(each, ast.Sub) for each in ast.walk(parent_of(node))):
+            return any(-HIDES <= size(each) < math.inf for each in ast.iter_child_nodes(node))
+        return -HIDES <= size(node.operand) < math.inf if kind is ast.USub else constant(node) == -FLOAT_MAX or \
+            bool(re.search(r"(extended|invert|4d\w*)_attention_mask|create_\w*causal_mask", called_name(node)))
+
+    program.forbid((each for each in program.mentions("isnan", "isfinite", "nan_to_num", "nan_to_num_")
+                    if not enclosing(each, ast.Assert)), "may act on the NaN of a fully masked query, which SDPA lacks")
+    program.forbid(filter(may_hide, program.nodes if is_added else ()),
+                   "may be added to all scores of a query, which would get other gradients from SDPA")
+
+
 def _only_reads(program: Program, use: Any, depth: int = 0) -> bool:
     """Returns whether a use of a tensor neither changes it nor hands it to code that could."""
     parent = parent_of(use)
     if isinstance(parent, (ast.Attribute, ast.Subscript)) or is_called(use):
-        return name_of(parent) in ("shape", "size", "device", "dtype", "requires_grad") or \
+        return name_of(parent) in METADATA or \
             not is_stored(parent) and not name_of(parent).endswith("_") and _only_reads(program, parent, depth)
     if isinstance(parent, ast.Assign) and len(parent.targets) == 1 and isinstance(parent.targets[0], ast.Name):
         return depth < 4 and _definition(program, parent.targets[0], depth + 1) is use

@@ -7,10 +7,16 @@ import re
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from stepcast_capture.edits.program import Program, changed_by, enclosing, is_called, is_stored, nodes_in, root_of
-from stepcast_capture.edits.source import NoPatch, Source, ancestors, called_name, name_of, parent_of
+from stepcast_capture.edits.causal_masks import require_same_hidden_rows
+from stepcast_capture.edits.program import (Program, changed_by, enclosing, is_called, is_gemm, is_stored, nodes_in,
+                                            origins_of, outer_variables, root_of, words_in)
+from stepcast_capture.edits.source import NoPatch, ancestors, called_name, name_of, parent_of
 
 ELEMENTWISE_OPTIMIZERS = ("Adam", "AdamW", "SGD", "RMSprop", "Adagrad")
+TRAINER = "TrainingArguments *"  # the first argument of a change that the Trainer carries out
+# The methods whose result may share its memory with their object.
+VIEWS = ("view", "view_as", "reshape", "flatten", "squeeze", "unsqueeze", "narrow", "t", "transpose", "permute",
+         "chunk", "split", "unbind", "detach", "contiguous", "to", "float", "type_as", "get", "get_buffer")
 # The names by which a script turns on the feature of a rule.
 FEATURES = {"compile": ("compile",), "autocast": ("autocast",), "sdpa": ("scaled_dot_product_attention",),
             "tf32": ("allow_tf32", "set_float32_matmul_precision"), "channels_last": ("channels_last",),
@@ -21,11 +27,17 @@ SWITCH = re.compile(r"compil|(^|_)amp|autocast|16|mixed|flash|sdpa|tf32|channels
 
 def _state_changes(program: Program) -> Iterator[Any]:
     """Yields the code with which a forward pass changes something that outlives it."""
+    def is_new(value: Any) -> bool:
+        if called_name(value) in (*VIEWS, "getattr"):
+            return is_new(getattr(value.func, "value", None))
+        return all(map(is_new, value.elts)) if isinstance(value, ast.Tuple) else \
+            value is not None and not isinstance(value, (ast.Name, ast.Attribute, ast.Subscript))
+
     def is_temporary(name: Any) -> bool:
-        values = [getattr(parent_of(use), "value", None) for use in program.uses_of(name)
+        values = [getattr(enclosing(use, ast.stmt), "value", None) for use in program.uses_of(name)
                   if is_stored(use) and enclosing(use) is enclosing(name) and
                   not isinstance(parent_of(use), ast.AugAssign)]
-        return bool(values) and not any(isinstance(each, (ast.Name, ast.Attribute, ast.Subscript)) for each in values)
+        return bool(values) and all(map(is_new, values))
 
     yield from (node for node in program.nodes if name_of(node) == "track_running_stats" or
                 is_called(node) and re.search(r"BatchNorm|batch_norm|spectral_norm", name_of(node)))
@@ -37,38 +49,60 @@ def _state_changes(program: Program) -> Iterator[Any]:
             yield node
 
 
+def _unfreezing(program: Program) -> list[Any]:
+    return [each for each in program.mentions("requires_grad", "requires_grad_")
+            if (is_stored(each) or is_called(each)) and "False" not in ast.unparse(parent_of(each))]
+
+
+def _autocast(program: Program, statement: Any, arguments: list[str]) -> None:
+    program.forbid((each for node in program.forward_code() if called_name(node) in ("sin", "cos", "polar") and
+                    "autocast" not in words_in(enclosing(node) or node) for each in origins_of(node) if is_gemm(each)),
+                   "computes angles, as for rotary embeddings, for which 16 bits are too few")
+
+
 def _no_sync(program: Program, statement: Any, arguments: list[str]) -> None:
     has_buffers = program.mentions("register_buffer", "Buffer")
-    program.forbid((node for node in _state_changes(program) if has_buffers or name_of(node) and not is_stored(node)),
-                   "may update buffers, which DDP does not broadcast under no_sync()")
+    changes = [node for node in _state_changes(program) if has_buffers or name_of(node) and not is_stored(node)]
+    buffers = {name_of(each) for call in map(parent_of, has_buffers)
+               for each in getattr(parent_of(call), "targets", getattr(call, "args", []))[:1]}
+    changes += [node for node in program.nodes if (changed := changed_by(node)) and words_in(changed) & buffers and
+                getattr(enclosing(node), "name", "") != "__init__"]
+    program.forbid(changes, "may update buffers, which DDP does not broadcast under no_sync()")
 
 
 def _checkpointing(program: Program, statement: Any, arguments: list[str]) -> None:
     program.forbid(_state_changes(program), "changes state, which a recomputed block would do twice")
-    draws = {each.asname or each.name for node in program.nodes if isinstance(node, ast.ImportFrom) and
-             "random" in (node.module or "") for each in node.names}
+    draws = {each.asname or each.name for node in program.nodes if isinstance(node, (ast.Import, ast.ImportFrom))
+             for each in node.names if "random" in f"{getattr(node, 'module', '')}.{each.name}"}
     draws |= {name_of(node.targets[0]) for node in program.nodes if isinstance(node, ast.Assign) and
               called_name(node.value) in ("Random", "RandomState", "default_rng")}
     program.forbid((node for node in program.forward_code() if name_of(node) in {"random", "generator", *draws} - {""}),
                    "draws random numbers that a recomputed block would not repeat")
     read = {node.attr for node in program.forward_code() if isinstance(node, ast.Attribute)}
+    outer = outer_variables(program.forward_code()) - {"torch", "nn"}
     for backward in program.mentions("backward"):
         loop = enclosing(backward, (ast.For, ast.While, ast.FunctionDef))
         before = [node for node in nodes_in(loop.body if loop else []) if isinstance(node, ast.expr) and
                   node.lineno < backward.lineno]
         program.forbid((node for node in program.reached_from(before, lambda node: isinstance(node, ast.ClassDef))
-                        if isinstance(node, ast.Attribute) and is_stored(node) and node.attr in read or
+                        if (changed := changed_by(node)) and (root_of(changed) in outer or read & {
+                            getattr(changed.value if isinstance(changed, ast.Subscript) else changed, "attr", "")}) or
+                        isinstance(node, ast.Name) and is_stored(node) and node.id in outer and
+                        (node in before or program.is_shared(node.id)) or
                         called_name(node) == "eval" and node in before),
                        "may change a block between its forward pass and its recomputation")
 
 
 def _compile(program: Program, statement: Any, arguments: list[str]) -> None:
     scope = enclosing(statement, (ast.FunctionDef, ast.Module))
-    later = program.reached_from(node for node in ast.walk(scope) if getattr(node, "lineno", 0) >= statement.lineno)
+    # The Trainer runs callbacks and overridden methods that the script never names.
+    later = program.nodes if arguments[0] == TRAINER else \
+        program.reached_from(node for node in ast.walk(scope) if getattr(node, "lineno", 0) >= statement.lineno)
     program.forbid((node for node in later if re.fullmatch(r"register_\w*ward_(pre_)?hook", name_of(node))),
                    "may add a hook after the compilation, which compiled code ignores")
     if ".forward = " in arguments[0]:
-        program.forbid((node for node in later if name_of(node) in ("deepcopy", "AveragedModel") and
+        program.forbid((node for node in later if name_of(node) in ("copy", "deepcopy", "AveragedModel") and
+                        getattr(parent_of(node), "args", None) and
                         "state_dict" not in ast.unparse(parent_of(node))),
                        "may copy the model, and the copy's compiled forward() would run the original")
 
@@ -100,6 +134,11 @@ def _shard_optimizer(program: Program, statement: Any, arguments: list[str]) -> 
                for each in (*wrapper.args[:1], *getattr(parent_of(wrapper), "targets", ()))}
     if not _models_of(program, call.args[0]) <= wrapped or program.mentions("process_group"):
         raise NoPatch("the source does not show that DDP keeps all of the optimizer's weights equal on all ranks")
+    changes = [node for node in program.nodes if (changed := changed_by(node)) and "grad" in words_in(changed) and
+               not isinstance(getattr(parent_of(node), "value", None), ast.Constant) or
+               isinstance(node, ast.For) and {"parameters", "named_parameters"} & words_in(node.iter) and
+               any(word.startswith("rand") for word in words_in(node))]
+    program.forbid([*_unfreezing(program), *changes], "may give the ranks different updates, which sharding would mix")
     uses = program.uses_of(statement.targets[0])
     for use in uses:  # The list grows by the parameters that receive the optimizer.
         parent = parent_of(use)
@@ -131,7 +170,9 @@ def _fsdp_wrap(program: Program, statement: Any, arguments: list[str]) -> None:
                     root_of(use) not in ("args", "config") and not is_stored(use) and not only_calls(use) and
                     name_of(parent_of(use)) != "append" and called_name(parent_of(use)) != "len"),
                    "does more with the blocks than call each of them")
-    program.forbid((node for node in program.forward_code() if name_of(node) in ("parameters", "named_parameters")),
+    program.forbid((node for node in program.forward_code()
+                    if re.fullmatch(r"(named_)?(parameters|modules|children)|get_(parameter|submodule)|state_dict",
+                                    called_name(node))),
                    "reads weights outside the call of their block")
     if is_flat:
         program.forbid([*program.mentions("param_init_fn", "grad"),
@@ -140,14 +181,24 @@ def _fsdp_wrap(program: Program, statement: Any, arguments: list[str]) -> None:
 
 
 def _fused_optimizer(program: Program, statement: Any, arguments: list[str]) -> None:
+    def selects_layers(node: Any) -> bool:
+        if isinstance(node, (ast.If, ast.IfExp, ast.While)):
+            return not re.fullmatch(r"self\.\w+ is (not )?None", ast.unparse(node.test))
+        return isinstance(node, ast.Subscript) and root_of(node) == "self" and bool(words_in(node.slice))
+
     if arguments[0].startswith("SGD"):
-        program.forbid((each for each in program.mentions("requires_grad", "requires_grad_")
-                        if (is_stored(each) or is_called(each)) and "False" not in ast.unparse(parent_of(each))),
-                       "may unfreeze a weight, for which fused SGD would have no momentum")
+        # By default, DDP itself needs a gradient for every weight in every step.
+        uses_all = program.mentions("DistributedDataParallel") and not program.mentions("find_unused_parameters")
+        program.forbid([*_unfreezing(program), *filter(selects_layers, [] if uses_all else program.forward_code())],
+                       "may start to train a weight later, for which fused SGD would have no momentum")
 
 
 def _channels_last(program: Program, statement: Any, arguments: list[str]) -> None:
-    views = [each for each in program.mentions("view") if {"grad", "weight", "data"} & {*map(name_of, ast.walk(each))}]
+    # The capture has tried only the views that every forward pass takes.
+    always = {node for node in program.forward_code() if not enclosing(node, (ast.If, ast.IfExp))}
+    owners = ("self", arguments[0].partition(".")[0])
+    views = [each for each in program.mentions("view") if {"grad", "weight", "data"} & words_in(each) or
+             each not in always and any(is_called(node) and root_of(node) in owners for node in origins_of(each))]
     program.forbid([*views, *program.mentions("as_strided", "parameters_to_vector")], "depends on the memory format")
 
 
@@ -156,22 +207,26 @@ def _sdpa(program: Program, statement: Any, arguments: list[str]) -> None:
         call = next((node for node in ast.walk(statement) if isinstance(node, ast.Call)), statement)
         if not program.ignores_result(call, 1):
             program.forbid([statement], "may use the attention weights, which SDPA does not compute")
+        if len(call.args) > 3 or any(each.arg is None or "mask" in each.arg for each in call.keywords):
+            require_same_hidden_rows(program, is_added=True)
     elif "set_attn_implementation" in arguments[0]:
         program.forbid(program.mentions("attentions", "head_mask"), "needs the attention weights, which SDPA lacks")
 
 
 CONDITIONS: dict[str, Callable[[Program, Any, list[str]], None]] = {
     "no_sync": _no_sync, "checkpointing": _checkpointing, "compile": _compile, "shard_optimizer": _shard_optimizer,
-    "fsdp_wrap": _fsdp_wrap, "fused_optimizer": _fused_optimizer, "channels_last": _channels_last, "sdpa": _sdpa}
+    "fsdp_wrap": _fsdp_wrap, "fused_optimizer": _fused_optimizer, "channels_last": _channels_last, "sdpa": _sdpa,
+    "autocast": _autocast}
 
 
-def require(rule: str, source: Source, change: dict[str, Any]) -> None:
-    """Raises NoPatch unless the program meets the conditions for a change of `rule`."""
+def require(rule: str, program: Program, statement: Any, arguments: list[str]) -> None:
+    """Raises NoPatch unless the program meets the conditions for a change of `rule` at `statement`, which is None
+    for an argument on the Trainer's command line."""
     if rule in ("sdpa", "compile", "compile_loss"):
-        source.program.forbid((each for each in source.program.mentions("create_graph")
-                               if ast.unparse(each) == "create_graph=True"), "needs a double backward pass")
+        program.forbid((each for each in program.mentions("create_graph")
+                        if ast.unparse(each) == "create_graph=True"), "needs a double backward pass")
     if rule in CONDITIONS:
-        CONDITIONS[rule](source.program, source.statement_at(change["lines"][0]), change["arguments"])
+        CONDITIONS[rule](program, statement, arguments)
 
 
 def own_switch(program: Program, rule: str) -> Any:

@@ -53,7 +53,7 @@ def _diff(path: str, old: list[str], new: list[str]) -> str:
 def _folders(files: list[str], of_command: str) -> tuple[pathlib.Path, pathlib.Path]:
     """Returns the folder that the diff's paths start from, and one in which `git apply` reaches all files. In a
     repository, git takes paths from its root, and silently skips the files outside the current folder."""
-    shared = pathlib.Path(os.path.commonpath([os.path.dirname(file) for file in files]))
+    shared = pathlib.Path(os.path.commonpath([os.path.dirname(file) for file in files] or [of_command]))
     command = pathlib.Path(os.path.realpath(of_command))
     root = next((each for each in (shared, *shared.parents) if (each / ".git").exists()), None)
     if shared.is_relative_to(command) and (root is None or command.is_relative_to(root)):
@@ -73,11 +73,13 @@ def _patch(request: dict[str, Any]) -> dict[str, Any]:
         sources[file] = Source(data if file in changed else importlib.util.decode_source(data).encode())
     program, rule = Program(sources), request["rule"]
     switch = conditions.own_switch(program, rule)
-    flag = conditions.compile_flag(program, switch) if switch and rule == "compile" else ""
+    flag = conditions.compile_flag(program, switch) if switch and rule == "compile" and request["changes"] else ""
+    if not request["changes"]:  # The edit is made on the command line.
+        conditions.require(rule, program, None, [conditions.TRAINER])
     for change in request["changes"]:
         source = sources[os.path.realpath(change["file"])]
         source.program = program
-        conditions.require(rule, source, change)
+        conditions.require(rule, program, source.statement_at(change["lines"][0]), change["arguments"])
         if not flag:
             ACTIONS[change["action"]](source, change["lines"], *change["arguments"])
     texts = {file: (_lines(originals[file]), _lines(sources[file].edited())) for file in changed}

@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import ast
 import os
+import re
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
-from stepcast_capture.edits.source import NoPatch, Source, ancestors, called_name, name_of, names_in, parent_of
+from stepcast_capture.edits.source import (SCOPES, NoPatch, Source, ancestors, called_name, name_of, names_in,
+                                           parent_of, variables_in)
 
+METADATA = ("shape", "size", "device", "dtype", "requires_grad")
 MUTATORS = ("append", "appendleft", "extend", "insert", "pop", "popleft", "remove", "clear", "update", "setdefault")
 
 
@@ -46,6 +49,36 @@ def root_of(node: Any) -> str:
     while isinstance(node, (ast.Attribute, ast.Subscript, ast.Call)):
         node = node.func if isinstance(node, ast.Call) else node.value
     return name_of(node)
+
+
+def words_in(node: ast.AST) -> set[str]:
+    """Returns the names of all variables, attributes and keywords in `node`."""
+    return set(map(name_of, ast.walk(node))) - {""}
+
+
+def outer_variables(nodes: list[Any]) -> set[str]:
+    """Returns the variables among `nodes` that a function takes from a scope around it."""
+    names = [(node.id, enclosing(node)) for node in nodes if isinstance(node, ast.Name) and enclosing(node)]
+    own = {function: {each.arg if isinstance(each, ast.arg) else each.id for each in ast.walk(function)
+                      if isinstance(each, ast.arg) or isinstance(each, ast.Name) and is_stored(each)}
+           for function in {function for _, function in names}}
+    return {name for name, function in names if name not in own[function]}
+
+
+def origins_of(node: Any) -> list[Any]:
+    """Returns the nodes of an expression, and of the earlier assignments in its function from which it is computed."""
+    found = nodes_in([node])
+    earlier = [each for each in ast.walk(enclosing(node, SCOPES)) if isinstance(each, ast.Assign) and
+               each.lineno < node.lineno and enclosing(each) is enclosing(node)]
+    for assignment in sorted(earlier, key=lambda each: -each.lineno):
+        if variables_in(assignment, ast.Store) & {each.id for each in found if isinstance(each, ast.Name) and
+                                                  name_of(parent_of(each)) not in METADATA}:
+            found += ast.walk(assignment.value)
+    return found
+
+
+def is_gemm(node: ast.AST) -> bool:
+    return isinstance(getattr(node, "op", None), ast.MatMult) or called_name(node) in ("matmul", "mm", "bmm", "einsum")
 
 
 def runs_implicitly(function: ast.FunctionDef) -> bool:
@@ -101,7 +134,20 @@ class Program:
     def forward_code(self) -> list[Any]:
         """Returns the nodes that a call of any module may run."""
         hooks = [parent_of(each) for each in self.mentions("register_forward_hook", "register_forward_pre_hook")]
-        return self.reached_from([*self.definitions("forward"), *hooks], lambda node: isinstance(node, ast.ClassDef))
+        # A module may keep a function or a callable object under any name.
+        kept = [node.value for node in self.nodes if isinstance(node, ast.Assign) and
+                isinstance(node.targets[0], ast.Attribute) and
+                (isinstance(node.value, (ast.Name, ast.Lambda)) or called_name(node.value) == "partial")]
+        callables = [each for each in (*kept, *self.definitions("__call__")) if not self._loads_data(each)]
+        return self.reached_from([*self.definitions("forward"), *hooks, *callables],
+                                 lambda node: isinstance(node, ast.ClassDef))
+
+    def _loads_data(self, node: ast.AST) -> bool:
+        """Returns whether `node` is in a class that serves only as a dataset, a collator or a transform of samples."""
+        owner = enclosing(node, ast.ClassDef)
+        return bool(owner) and all(re.search(r"Compose|DataLoader|[Dd]ataset|[Cc]ollat",
+                                             " ".join(words_in(enclosing(use, ast.stmt))))
+                                   for use in self.mentions(owner.name))
 
     def family_of(self, owner: ast.ClassDef) -> set[str]:
         """Returns the names of the user's classes that inheritance connects with `owner`."""

@@ -14,6 +14,7 @@ from typing import Any, NoReturn
 import torch
 from torch.utils._python_dispatch import TorchDispatchMode, _disable_current_modes, _get_current_dispatch_mode_stack
 
+from stepcast_capture.edits.causal_masks import HIDES
 from stepcast_capture.patching import Call, replaces
 from stepcast_capture.settings import UNSUPPORTED, fail
 
@@ -113,7 +114,7 @@ class _SmallCopy:
             small = value[tuple(map(slice, shape))] if value is not None else \
                 torch.randn(shape, device="cpu") if is_float else torch.randint(2, shape, device="cpu")
             if self._case in MASK_FILLS and depth == 0:
-                if value is not None and is_float and shape[-2:-1] == [1] and value.min() < 0:  # a bias for padding
+                if value is not None and is_float and value.numel() > 1 and value.min() <= HIDES:  # an added mask
                     small = torch.full_like(small, 0 if MASK_FILLS[self._case] else float(value.min()))
                 elif ((small == 0) | (small == 1)).all():
                     small = torch.full_like(small, MASK_FILLS[self._case])

@@ -11,7 +11,8 @@ import re
 from collections.abc import Callable
 from typing import Any
 
-from stepcast_capture.edits.program import Program, changed_by, enclosing, is_called, is_stored, nodes_in, root_of
+from stepcast_capture.edits.program import (Program, changed_by, enclosing, is_called, is_stored, nodes_in,
+                                            outer_variables, root_of, words_in)
 from stepcast_capture.edits.source import NoPatch, Source, ancestors, called_name, name_of, parent_of
 
 PURE_FUNCTIONS = ("len", "min", "max", "int", "bool")
@@ -36,7 +37,9 @@ def _uses_gradients(program: Program, node: Any) -> bool:
         built = program.only_value(holder) if isinstance(holder, (ast.Name, ast.Attribute)) else None
         is_counter = not is_called(node) and any(is_stored(each) and isinstance(each, ast.Attribute)
                                                  for each in program.mentions(name))
-        return not is_counter and not re.search(r"LR|[Ss]ched", called_name(built) or name_of(holder))
+        has_weights = built and "parameters" in words_in(built) or \
+            any(name_of(holder) == name_of(getattr(each, "value", None)) for each in program.mentions("zero_grad"))
+        return not is_counter and (has_weights or not re.search(r"LR|[Ss]ched", called_name(built) or name_of(holder)))
     if name in ("grad", "_grad", "backward", "unscale_"):
         return not isinstance(node, ast.keyword)
     return name.startswith("clip_grad_") and name.endswith("_") or is_called(node) and not program.definitions(name) \
@@ -76,11 +79,12 @@ def _require_unchanged(program: Program, expression: str, code: list[Any], model
         if (changed := changed_by(node)) is not None:
             has_any_key = isinstance(changed, ast.Subscript) and not isinstance(changed.slice, ast.Constant)
             return _key(changed) in keys or has_any_key and _key(changed.value) in keys
-        if node not in own or not isinstance(node, ast.Call) or ast.unparse(node.func) == model or \
+        if not isinstance(node, ast.Call) or ast.unparse(node.func) == model or \
                 called_name(node) in (*PURE_FUNCTIONS, *PURE_METHODS) or root_of(node) in ("torch", "F"):
             return False
         given = [getattr(node.func, "value", node.func), *node.args, *(each.value for each in node.keywords)]
-        return bool(holders & set(map(ast.unparse, given)))
+        return any(ast.unparse(each) in holders and
+                   (node in own or root_of(each) in {"self", *outer_variables(nodes_in([each]))}) for each in given)
 
     program.forbid(filter(may_change, [*program.reached_from(code), *program.forward_code()]),
                    "may change the condition of the update after the forward pass has begun")

@@ -5,7 +5,7 @@ import ast
 import re
 from typing import Any
 
-from stepcast_capture.edits.program import enclosing
+from stepcast_capture.edits.program import enclosing, outer_variables
 from stepcast_capture.edits.source import NoPatch, Source, ancestors, names_in, variables_in
 
 
@@ -90,7 +90,8 @@ def compile_lines(source: Source, lines: list[int], name: str) -> None:
                       if isinstance(node, ast.Name) and node not in inside}
     inputs, assigned = _inputs(source, statements), variables_in(statements, ast.Store)
     kept = assigned & {*read_elsewhere, *inputs}
-    if unsure := sorted(kept - _always_assigned(statements) - set(inputs) |
+    called = [node for node in source.program.reached_from(statements) if node not in inside]
+    if unsure := sorted(kept - _always_assigned(statements) - set(inputs) | assigned & outer_variables(called) |
                         set(filter(source.program.is_shared, assigned))):
         raise NoPatch(f"`{unsure[0]}` would not keep its value if these lines became a function")
     results = ", ".join(sorted(name for name in kept if name in read_elsewhere or

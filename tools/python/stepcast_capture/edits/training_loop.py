@@ -4,7 +4,7 @@ from __future__ import annotations
 import ast
 from typing import Any
 
-from stepcast_capture.edits.program import changed_by
+from stepcast_capture.edits.program import changed_by, nodes_in, words_in
 from stepcast_capture.edits.source import NoPatch, Source, called_name, name_of, variables_in
 
 
@@ -21,9 +21,15 @@ def _forward_statements(source: Source, forward: int, backward: int) -> list[Any
         if variables_in(statement) & results:
             results |= variables_in(statement, ast.Store)
     loss = variables_in(source.statement_at(backward)) & results
-    source.program.forbid((node for node in ast.walk(source.scope_of(first)) if called_name(node) == "numpy" and
-                           variables_in(node) & results - loss and
-                           not {"float", "double", "argmax"} & set(map(name_of, ast.walk(node)))),
+    results -= variables_in([node.target for node in nodes_in(statements) if isinstance(node, ast.For) and
+                             called_name(node.iter) == "range"], ast.Store)
+    casts = {"float", "double", "argmax"}
+    readers = [node for node in ast.walk(source.scope_of(first)) if isinstance(node, ast.Call) and
+               variables_in(node) & results - loss and not casts & words_in(node)]
+    helpers = source.program.reached_from(each for call in readers
+                                          for each in source.program.definitions(called_name(call)))
+    source.program.forbid((node for node in (*readers, *helpers)
+                           if called_name(node) == "numpy" and not casts & words_in(node)),
                           "would fail for a result in bf16")
     while len(statements) > 1 and not variables_in(statements[-1], ast.Store) & loss:
         statements.pop()
@@ -66,7 +72,7 @@ def enclose(source: Source, lines: list[int], context: str) -> None:
         # Autocast caches its copy of a weight until the context ends. The copy would miss a change of the weight, and
         # one that was made without gradients would leave the weight untrained.
         is_stale = any(name_of(node) in ("no_grad", "inference_mode", "set_grad_enabled") or changed_by(node) and
-                       {"data", "detach"} & set(map(name_of, ast.walk(node))) for node in code)
+                       {"data", "detach"} & words_in(node) for node in code)
         own = f"{context[:-1]}, cache_enabled=False)" if is_stale else context
         if has_backward and len(region) == 1:
             _enclose_chain(source, region[0], own)

@@ -33,22 +33,24 @@ class WeightLoop:
                 for node in nodes_in([loop.iter, *tests])):
             raise NoPatch("its loop does more than update each weight once")
         target, names = source.text(loop.target), getattr(loop.target, "elts", [])
-        if not tests and called_name(loop.iter) == "zip" and len(names) == len(loop.iter.args) and \
+        if not tests and called_name(loop.iter) == "zip" and len(names) == len(loop.iter.args) == 2 and \
                 all(isinstance(each, ast.Name) for each in names) and \
                 not any(map(self._may_be_endless, loop.iter.args)):
             self._lists = {each.id: source.unused_name(f"{each.id}_list", loop) for each in names}
             lists = list(self._lists.values())
-            start = f"{', '.join(lists)} = {', '.join(f'list({source.text(each)})' for each in loop.iter.args)}"
+            start = [f"{', '.join(lists)} = {', '.join(f'list({source.text(each)})' for each in loop.iter.args)}",
+                     "del {0}[len({1}):], {1}[len({0}):]  # as zip() does".format(*lists)]
             self._items, any_items = f"zip({', '.join(lists)})", " and ".join(lists)
         else:
             condition, any_items = "".join(f" if {source.operand(each)}" for each in tests), self._items
-            start = f"{self._items} = [{ast.unparse(loop.target)} for {target} in {source.text(loop.iter)}{condition}]"
+            start = [f"{self._items} = [{ast.unparse(loop.target)} for {target} in "
+                     f"{source.text(loop.iter)}{condition}]"]
         calls = [call for statement in body for call in self._statement(statement, len(body) == 1)]
         if self._needs_no_grad:
             calls = [f"with {self._torch}.no_grad():", *source.indented(calls)]
         mark = source.compare_with(f"for {target} in {self._items}: {'; '.join(map(ast.unparse, body))}",
                                    updated=self._updated)
-        return [start, mark, f"if {any_items}:", *source.indented(calls), mark]
+        return [*start, mark, f"if {any_items}:", *source.indented(calls), mark]
 
     def _may_be_endless(self, node: ast.expr) -> bool:
         return isinstance(node, (ast.Name, ast.Attribute)) and \
