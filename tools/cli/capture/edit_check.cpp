@@ -114,6 +114,7 @@ void change_sources(ScriptPatch& patch, const std::vector<ScriptChange>& changes
 ScriptPatch with_edit(ScriptPatch patch, const Edit& edit, const CaptureRecipe& recipe,
                       const Library& library) {
   patch.last = {};
+  const std::size_t earlier_arguments = patch.arguments.size();
   std::vector<ScriptChange> of_sources;
   for (const ScriptChange& change : edit.changes)
     if (change.action == kSetArgument || change.action == kSetVariable)
@@ -121,7 +122,9 @@ ScriptPatch with_edit(ScriptPatch patch, const Edit& edit, const CaptureRecipe& 
           .emplace_back(change.arguments.at(0), change.arguments.at(1));
     else
       of_sources.push_back(change);
-  if (!of_sources.empty()) change_sources(patch, of_sources, edit.rule, recipe, library);
+  // An argument changes no file, but the source must still meet the conditions of its rule.
+  if (!of_sources.empty() || patch.arguments.size() > earlier_arguments)
+    change_sources(patch, of_sources, edit.rule, recipe, library);
   std::fprintf(stderr, "explain: checking %s\n", edit.change.c_str());
   return patch;
 }

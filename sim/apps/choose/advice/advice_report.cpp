@@ -139,10 +139,10 @@ void add_patch(Document& document, const Advice& advice) {
     if (is_computed(advice.edits[i]))
       append_item(computed, " and ", "row " + std::to_string(i + 1));
   document.paragraph("Checked for " + rows +
-                     ": the source, and the parameter groups, gradient reductions and batches of "
-                     "the first three steps. " +
+                     ": known risks in the source, and the parameter groups, gradient reductions "
+                     "and batches of the first three steps. " +
                      (computed.empty() ? "No values were compared."
-                                       : "Values were compared for " + computed +
+                                       : "Values were compared only for " + computed +
                                              ", at a small size on the CPU.") +
                      (words.empty() ? "" : " Your command needs " + words + "."));
   if (!patch.file.empty() && document.shows(Detail::kPage))
