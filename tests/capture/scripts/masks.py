@@ -48,6 +48,8 @@ assert selections("cuda") == selections("cpu")
 noise = torch.rand(64, 512, device="cuda")
 assert share(noise < 0.2) == share(torch.empty_like(noise).bernoulli_(0.2)) == 0.2
 assert share((noise < 0.2) & (noise > 0.2)) == 0
+hidden = torch.full((64, 64), -torch.inf, device="cuda").triu(1)
+assert share(hidden.isinf()) == share(hidden.isfinite()) == share(hidden == -torch.inf) == 0.5
 limits, leaf = torch.rand_like(noise), torch.ones_like(noise, requires_grad=True)
 checkpoint(lambda x: x[limits < torch.rand_like(x)].square().sum(), leaf, use_reentrant=False).backward()
 for size in (8, 2048):

@@ -294,6 +294,8 @@ class KnownValues:
         name = func._opname
         flags = [self._flags.get(_key(tensor)) for tensor in inputs if is_fake(tensor)] if self._flags else []
         if _tests_finiteness(name, args):
+            if output.dim() >= 2 and self._can_compute(inputs):
+                return False  # A known attention mask holds real infinities.
             value = name == "eq" and args[1] is args[0] or name == "ne" and args[1] is not args[0]
         elif name == "zeros_like" and output.dim() == 2 and not _is_small(output) and self._is_in_model():
             value = False
