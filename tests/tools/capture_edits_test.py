@@ -183,7 +183,7 @@ class Edits(unittest.TestCase):
 
     def test_an_edit_on_the_command_line_has_the_conditions_of_its_rule(self) -> None:
         text = "def forward(self):\n    self.calls += 1\ndef on_epoch_end(net):\n    net.register_forward_hook(f)\n"
-        self.assertIn("changes state", self.answer(text, rule="checkpointing")["reason"])
+        self.assertIn("change state", self.answer(text, rule="checkpointing")["reason"])
         self.assertIn("may add a hook", self.answer(text, rule="compile")["reason"])
         for rule in ("fused_optimizer", "autocast"):
             self.assertEqual(self.answer(text, rule=rule)["diff"], "")

@@ -11,7 +11,7 @@ import math
 import re
 from typing import Any
 
-from stepcast_capture.edits.causal_masks import (HIDES, constant, has_only_zeros_and_ones, require_same_hidden_rows,
+from stepcast_capture.edits.causal_masks import (HIDES, constant, has_only_zeros_and_ones, require_no_finite_mask,
                                                  triangle)
 from stepcast_capture.edits.program import changed_by, enclosing, is_gemm, is_stored, nodes_in, origins_of, root_of
 from stepcast_capture.edits.source import (ATOMS, NoPatch, Source, ancestors, called_name, names_in, parent_of,
@@ -58,6 +58,7 @@ class Attention:
         self._statement: Any = None
         self._is_conditional = self._has_softmax = False
         self._query = self._key = self._scale = self._dropout = ""
+        self._factor = ""  # a variable by which the result of SDPA is multiplied
         # The variables that the call of SDPA reads in place of earlier statements, with the first such line.
         self._read: dict[str, int] = {}
         self._steps: list[Any] = []  # the statements that compute the scores
@@ -80,6 +81,7 @@ class Attention:
         arguments += masks + [f"dropout_p={self._dropout}"] * bool(self._dropout) + [f"scale={self._scale or '1.0'}"]
         call = f"{source.alias_of('torch.nn.functional')}.scaled_dot_product_attention({', '.join(arguments)})"
         call = self._without_scores(call) + "[0]" * (self._dimensions == 3)
+        call = f"{call}.mul({self._factor})" if self._factor else call
         source.pieces[-1]["new"] = f"result = {call}"
         source.insert_before(last, [mark])
         source.replace(gemm, call)
@@ -419,7 +421,14 @@ class Attention:
             causal = "is_causal=True" + f" if {self._like_scores()}.size(-2) > 1 else False" * is_cut
             return self._query, [causal] * is_causal
         if masks[0].fill == -math.inf:
-            require_same_hidden_rows(source.program, as_bias)
+            if as_bias:
+                require_no_finite_mask(source.program)
+            # The script gets NaN for a query without keys, and may skip that batch, whereas SDPA would return zeros.
+            self._factor = source.unused_name("nan_if_all_masked", last)
+            hidden = f"{name}.isneginf()" if as_bias else f"(~{name})"
+            source.insert_before(last, [
+                f"{self._factor} = {'' if is_only else f'1 if {name} is None else '}{source.alias_of('torch')}.where("
+                f'{hidden}.all(-1, keepdim=True), float("nan"), 1.0).to({self._like_scores()}.dtype)'])
             return self._query, [f"attn_mask={name}"]
         # With a finite fill, the script averages all values for such a query, whereas SDPA would return zeros.
         query, empty = source.unused_name("sdpa_query", last), source.unused_name("all_masked", last)

@@ -7,7 +7,7 @@ import operator
 import re
 from typing import Any
 
-from stepcast_capture.edits.program import METADATA, Program, enclosing, is_called, is_stored
+from stepcast_capture.edits.program import METADATA, Program, is_called, is_stored, origins_of
 from stepcast_capture.edits.source import Source, called_name, name_of, parent_of
 
 # A square matrix with one value on and below its diagonal, and another above it.
@@ -15,6 +15,7 @@ Triangle = tuple[float, float]
 FLOAT_MAX = 3.4028234663852886e38
 HIDES = -1e4  # A score of this value or less gets no weight in the softmax.
 KEEPS_VALUES = ("view", "reshape", "unsqueeze", "to", "cuda", "float", "type_as", "contiguous", "clone", "detach")
+LOADS = ("load", "load_file", "state_dict", "join", "items", "replace", "removeprefix", "startswith", "parse_args")
 OPERATORS: dict[type, Any] = {ast.Eq: operator.eq, ast.NotEq: operator.ne, ast.Sub: operator.sub,
                               ast.Mult: operator.mul, ast.Gt: operator.gt, ast.Lt: operator.lt}
 
@@ -36,9 +37,9 @@ def constant(node: ast.AST) -> float | None:
     return None
 
 
-def require_same_hidden_rows(program: Program, is_added: bool) -> None:
-    """Any later batch may hide all keys of a query. With -inf, the script then gets NaN and SDPA zeros. With a finite
-    value that is added, the fused kernels compute other gradients."""
+def require_no_finite_mask(program: Program) -> None:
+    """Any later batch may hide all keys of a query. If it adds a finite value, the fused kernels compute other
+    gradients."""
     def size(node: Any) -> float:
         return abs(constant(program.only_value(node) if isinstance(node, (ast.Name, ast.Attribute)) else node) or
                    constant(node) or 0)
@@ -50,9 +51,7 @@ def require_same_hidden_rows(program: Program, is_added: bool) -> None:
         return -HIDES <= size(node.operand) < math.inf if kind is ast.USub else constant(node) == -FLOAT_MAX or \
             bool(re.search(r"(extended|invert|4d\w*)_attention_mask|create_\w*causal_mask", called_name(node)))
 
-    program.forbid((each for each in program.mentions("isnan", "isfinite", "nan_to_num", "nan_to_num_")
-                    if not enclosing(each, ast.Assert)), "may act on the NaN of a fully masked query, which SDPA lacks")
-    program.forbid(filter(may_hide, program.nodes if is_added else ()),
+    program.forbid(filter(may_hide, program.nodes),
                    "may be added to all scores of a query, which would get other gradients from SDPA")
 
 
@@ -68,10 +67,17 @@ def _only_reads(program: Program, use: Any, depth: int = 0) -> bool:
         called_name(parent) in ("masked_fill", "masked_fill_", "where", "register_buffer") or name_of(parent) == "bias"
 
 
+def _edits_state(program: Program) -> bool:
+    """Returns whether the program loads a state dict with which it does more than read it and rename its keys."""
+    return any(isinstance(node, ast.Call) and called_name(node) not in LOADS
+               for use in filter(is_called, program.mentions("load_state_dict")) for state in parent_of(use).args[:1]
+               for node in origins_of(state))
+
+
 def _definition(program: Program, node: Any, depth: int = 0) -> Any:
     """Returns the only value of a variable or of self.NAME, or None if any code of the program may change it."""
     if isinstance(node, ast.Attribute) and (name_of(node.value) != "self" or program.definitions(node.attr) or
-                                            program.mentions("buffers", "named_buffers")):
+                                            program.mentions("buffers", "named_buffers") or _edits_state(program)):
         return None
     is_constant = all(is_stored(use) or _only_reads(program, use, depth) for use in program.uses_of(node))
     return program.only_value(node) if is_constant else None

@@ -7,46 +7,24 @@ import re
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from stepcast_capture.edits.causal_masks import require_same_hidden_rows
+from stepcast_capture.edits.causal_masks import require_no_finite_mask
+from stepcast_capture.edits.effects import (calls_variable, conditions_of, may_write, rank_dependent, side_effects,
+                                            unknown_libraries)
 from stepcast_capture.edits.program import (Program, changed_by, enclosing, is_called, is_gemm, is_stored, nodes_in,
                                             origins_of, outer_variables, root_of, words_in)
-from stepcast_capture.edits.source import NoPatch, ancestors, called_name, name_of, parent_of
+from stepcast_capture.edits.source import NoPatch, ancestors, called_name, library_path, name_of, parent_of
 
 ELEMENTWISE_OPTIMIZERS = ("Adam", "AdamW", "SGD", "RMSprop", "Adagrad")
 TRAINER = "TrainingArguments *"  # the first argument of a change that the Trainer carries out
-# The methods whose result may share its memory with their object.
-VIEWS = ("view", "view_as", "reshape", "flatten", "squeeze", "unsqueeze", "narrow", "t", "transpose", "permute",
-         "chunk", "split", "unbind", "detach", "contiguous", "to", "float", "type_as", "get", "get_buffer")
+# The calls whose result autocast leaves in fp32.
+KEEP_FP32 = """arange linspace tensor float outer exp log pow cat stack view reshape unsqueeze expand repeat
+    repeat_interleave transpose to size len""".split()
 # The names by which a script turns on the feature of a rule.
 FEATURES = {"compile": ("compile",), "autocast": ("autocast",), "sdpa": ("scaled_dot_product_attention",),
             "tf32": ("allow_tf32", "set_float32_matmul_precision"), "channels_last": ("channels_last",),
             "checkpointing": ("gradient_checkpointing_enable", "use_reentrant"), "fused_optimizer": ("fused",),
             "shard_optimizer": ("ZeroRedundancyOptimizer",)}
 SWITCH = re.compile(r"compil|(^|_)amp|autocast|16|mixed|flash|sdpa|tf32|channels|checkpoint|fused|zero|shard", re.I)
-
-
-def _state_changes(program: Program) -> Iterator[Any]:
-    """Yields the code with which a forward pass changes something that outlives it."""
-    def is_new(value: Any) -> bool:
-        if called_name(value) in (*VIEWS, "getattr"):
-            return is_new(getattr(value.func, "value", None))
-        return all(map(is_new, value.elts)) if isinstance(value, ast.Tuple) else \
-            value is not None and not isinstance(value, (ast.Name, ast.Attribute, ast.Subscript))
-
-    def is_temporary(name: Any) -> bool:
-        values = [getattr(enclosing(use, ast.stmt), "value", None) for use in program.uses_of(name)
-                  if is_stored(use) and enclosing(use) is enclosing(name) and
-                  not isinstance(parent_of(use), ast.AugAssign)]
-        return bool(values) and all(map(is_new, values))
-
-    yield from (node for node in program.nodes if name_of(node) == "track_running_stats" or
-                is_called(node) and re.search(r"BatchNorm|batch_norm|spectral_norm", name_of(node)))
-    for node in program.forward_code():
-        changed = node.target if isinstance(node, ast.AugAssign) else changed_by(node)
-        if isinstance(node, (ast.Global, ast.Nonlocal)) or changed is not None and root_of(changed) != "ctx" and any(
-                isinstance(each, ast.Name) and each.id == root_of(changed) and each.id not in ("torch", "F") and
-                not is_temporary(each) for each in ast.walk(changed)):
-            yield node
 
 
 def _unfreezing(program: Program) -> list[Any]:
@@ -56,41 +34,41 @@ def _unfreezing(program: Program) -> list[Any]:
 
 def _autocast(program: Program, statement: Any, arguments: list[str]) -> None:
     program.forbid((each for node in program.forward_code() if called_name(node) in ("sin", "cos", "polar") and
-                    "autocast" not in words_in(enclosing(node) or node) for each in origins_of(node) if is_gemm(each)),
-                   "computes angles, as for rotary embeddings, for which 16 bits are too few")
+                    root_of(node) not in ("math", "np") and "autocast" not in words_in(enclosing(node) or node)
+                    for each in origins_of(node)[1:]
+                    if is_gemm(each) or isinstance(each, ast.Attribute) and each.attr == "dtype" or
+                    isinstance(each, ast.Call) and called_name(each) not in KEEP_FP32 or
+                    called_name(each) == "to" and not re.search("device|cuda|float32", ast.unparse(each))),
+                   "may compute angles, as for rotary embeddings, for which 16 bits are too few")
 
 
-def _no_sync(program: Program, statement: Any, arguments: list[str]) -> None:
-    has_buffers = program.mentions("register_buffer", "Buffer")
-    changes = [node for node in _state_changes(program) if has_buffers or name_of(node) and not is_stored(node)]
-    buffers = {name_of(each) for call in map(parent_of, has_buffers)
-               for each in getattr(parent_of(call), "targets", getattr(call, "args", []))[:1]}
-    changes += [node for node in program.nodes if (changed := changed_by(node)) and words_in(changed) & buffers and
-                getattr(enclosing(node), "name", "") != "__init__"]
-    program.forbid(changes, "may update buffers, which DDP does not broadcast under no_sync()")
+def _since_forward(program: Program, node: Any, later: list[Any], callers: tuple[Any, ...] = ()) -> Iterator[Any]:
+    """Yields the statements from the first call of a module in a microbatch to `node`, which leads to `later`."""
+    code = [enclosing(node, ast.stmt), *later]
+    for inner in (each for each in ancestors(node) if isinstance(each, ast.stmt)):
+        outer = parent_of(inner)
+        block = next(value for _, value in ast.iter_fields(outer) if isinstance(value, list) and inner in value)
+        code = block[:block.index(inner)] + code
+        first = next((index for index, each in enumerate(code)
+                      if any(calls_variable(program, call) for call in program.reached_from([each]))), len(code))
+        yield from code[first:]
+        if isinstance(outer, ast.FunctionDef):
+            for use in (each for each in program.mentions(outer.name) if is_called(each) and each not in callers):
+                yield from _since_forward(program, use, code, (*callers, use))
+        if isinstance(outer, ast.FunctionDef) or isinstance(outer, (ast.For, ast.While)) and code[first:]:
+            return
 
 
 def _checkpointing(program: Program, statement: Any, arguments: list[str]) -> None:
-    program.forbid(_state_changes(program), "changes state, which a recomputed block would do twice")
-    draws = {each.asname or each.name for node in program.nodes if isinstance(node, (ast.Import, ast.ImportFrom))
-             for each in node.names if "random" in f"{getattr(node, 'module', '')}.{each.name}"}
-    draws |= {name_of(node.targets[0]) for node in program.nodes if isinstance(node, ast.Assign) and
-              called_name(node.value) in ("Random", "RandomState", "default_rng")}
-    program.forbid((node for node in program.forward_code() if name_of(node) in {"random", "generator", *draws} - {""}),
-                   "draws random numbers that a recomputed block would not repeat")
-    read = {node.attr for node in program.forward_code() if isinstance(node, ast.Attribute)}
-    outer = outer_variables(program.forward_code()) - {"torch", "nn"}
-    for backward in program.mentions("backward"):
-        loop = enclosing(backward, (ast.For, ast.While, ast.FunctionDef))
-        before = [node for node in nodes_in(loop.body if loop else []) if isinstance(node, ast.expr) and
-                  node.lineno < backward.lineno]
-        program.forbid((node for node in program.reached_from(before, lambda node: isinstance(node, ast.ClassDef))
-                        if (changed := changed_by(node)) and (root_of(changed) in outer or read & {
-                            getattr(changed.value if isinstance(changed, ast.Subscript) else changed, "attr", "")}) or
-                        isinstance(node, ast.Name) and is_stored(node) and node.id in outer and
-                        (node in before or program.is_shared(node.id)) or
-                        called_name(node) == "eval" and node in before),
-                       "may change a block between its forward pass and its recomputation")
+    forward = program.forward_code()
+    program.forbid([*unknown_libraries(program.nodes), *side_effects(program, forward, in_model=True)],
+                   "may change state or draw random numbers, so a recomputed block could differ")
+    outer = outer_variables(forward)
+    between = program.reached_from((each for backward in program.mentions("backward")
+                                    for each in _since_forward(program, backward, [])), set(forward).__contains__)
+    program.forbid([*side_effects(program, between, in_model=False),
+                    *(node for node in between if root_of(node if is_stored(node) else changed_by(node)) in outer)],
+                   "may change a block between its forward pass and its recomputation")
 
 
 def _compile(program: Program, statement: Any, arguments: list[str]) -> None:
@@ -100,8 +78,12 @@ def _compile(program: Program, statement: Any, arguments: list[str]) -> None:
         program.reached_from(node for node in ast.walk(scope) if getattr(node, "lineno", 0) >= statement.lineno)
     program.forbid((node for node in later if re.fullmatch(r"register_\w*ward_(pre_)?hook", name_of(node))),
                    "may add a hook after the compilation, which compiled code ignores")
+    model = set(re.findall(r"\w+", arguments[0])) - {"torch", "compile", "self"}
+    program.forbid((parent_of(node) for node in unknown_libraries(later) if is_called(node) and
+                    (".forward = " in arguments[0] or model & words_in(parent_of(node)) - words_in(node))),
+                   "may copy the model or add a hook after the compilation")
     if ".forward = " in arguments[0]:
-        program.forbid((node for node in later if name_of(node) in ("copy", "deepcopy", "AveragedModel") and
+        program.forbid((node for node in later if name_of(node) in ("copy", "deepcopy") and
                         getattr(parent_of(node), "args", None) and
                         "state_dict" not in ast.unparse(parent_of(node))),
                        "may copy the model, and the copy's compiled forward() would run the original")
@@ -134,11 +116,6 @@ def _shard_optimizer(program: Program, statement: Any, arguments: list[str]) -> 
                for each in (*wrapper.args[:1], *getattr(parent_of(wrapper), "targets", ()))}
     if not _models_of(program, call.args[0]) <= wrapped or program.mentions("process_group"):
         raise NoPatch("the source does not show that DDP keeps all of the optimizer's weights equal on all ranks")
-    changes = [node for node in program.nodes if (changed := changed_by(node)) and "grad" in words_in(changed) and
-               not isinstance(getattr(parent_of(node), "value", None), ast.Constant) or
-               isinstance(node, ast.For) and {"parameters", "named_parameters"} & words_in(node.iter) and
-               any(word.startswith("rand") for word in words_in(node))]
-    program.forbid([*_unfreezing(program), *changes], "may give the ranks different updates, which sharding would mix")
     uses = program.uses_of(statement.targets[0])
     for use in uses:  # The list grows by the parameters that receive the optimizer.
         parent = parent_of(use)
@@ -149,8 +126,22 @@ def _shard_optimizer(program: Program, statement: Any, arguments: list[str]) -> 
                 uses += [each for each in ast.walk(functions[0]) if name_of(each) == names[0] and each not in uses]
                 continue
         if not (is_stored(use) or name_of(parent) in ("step", "zero_grad", "param_groups") or
-                not functions and re.search(r"LR|schedule|^step$|^unscale_$", called_name(parent))):
+                not functions and re.search(r"LR$|schedule|^step$|^unscale_$", called_name(parent))):
             program.forbid([parent], "may need the optimizer's state, of which each rank would have only a shard")
+    # The results of constructors do not matter, since DDP broadcasts them.
+    running = program.reached_from([*(node for node in program.nodes if isinstance(node, ast.Module)),
+                                    *program.definitions("forward")], lambda node: isinstance(node, ast.ClassDef))
+    weights = {"parameters", "named_parameters", "state_dict", "weight", "bias", "grad",
+               *(name_of(target) for each in program.mentions("Parameter")
+                 for target in getattr(enclosing(each, ast.stmt), "targets", ()))}
+    writes = [enclosing(node, ast.stmt) for node in running if isinstance(node, ast.Attribute) and node.attr in weights
+              and may_write(program, node)]
+    settings = [each for use in uses if name_of(parent_of(use)) == "step" for each in conditions_of(use)]
+    for node in nodes_in(enclosing(each, ast.stmt) for each in program.mentions("param_groups")):
+        if changed_by(node):
+            settings += [getattr(parent_of(node), "value", node), *conditions_of(node)]
+    program.forbid([*_unfreezing(program), *writes, *unknown_libraries(running), *rank_dependent(program, settings)],
+                   "may give the ranks different updates, which sharding would mix")
 
 
 def _fsdp_wrap(program: Program, statement: Any, arguments: list[str]) -> None:
@@ -163,6 +154,13 @@ def _fsdp_wrap(program: Program, statement: Any, arguments: list[str]) -> None:
                            not is_called(node) for node in nodes_in(loop.body)) and not enclosing(loop, ast.If)
         return is_called(use) and not enclosing(use, (ast.If, ast.IfExp))
 
+    def is_built_here(value: Any) -> bool:
+        if called_name(value) in ("ModuleList", "ModuleDict", "Sequential", "append"):
+            return all(map(is_built_here, value.args))
+        if isinstance(value, (ast.Starred, ast.DictComp, ast.Assign, ast.AnnAssign, ast.Expr)):
+            return is_built_here(value.value)
+        return all(isinstance(each, ast.Call) for each in getattr(value, "elts", [getattr(value, "elt", value)]))
+
     is_flat = arguments[0] != "fully_shard"
     paths = re.findall(r"\$0([^}]*)", arguments[2]) if is_flat else arguments[1:]
     lists = [name for path in paths for name in re.findall(r"\.(\w+)", path.removesuffix(".values()"))[-1:]]
@@ -170,6 +168,9 @@ def _fsdp_wrap(program: Program, statement: Any, arguments: list[str]) -> None:
                     root_of(use) not in ("args", "config") and not is_stored(use) and not only_calls(use) and
                     name_of(parent_of(use)) != "append" and called_name(parent_of(use)) != "len"),
                    "does more with the blocks than call each of them")
+    builders = [enclosing(use, ast.stmt) for use in program.mentions(*lists) if isinstance(use, ast.Attribute) and
+                (is_stored(use) or name_of(parent_of(use)) == "append")]
+    program.forbid((each for each in builders if not is_built_here(each)), "may list a block that has another name too")
     program.forbid((node for node in program.forward_code()
                     if re.fullmatch(r"(named_)?(parameters|modules|children)|get_(parameter|submodule)|state_dict",
                                     called_name(node))),
@@ -186,10 +187,16 @@ def _fused_optimizer(program: Program, statement: Any, arguments: list[str]) -> 
             return not re.fullmatch(r"self\.\w+ is (not )?None", ast.unparse(node.test))
         return isinstance(node, ast.Subscript) and root_of(node) == "self" and bool(words_in(node.slice))
 
+    program.forbid((parent_of(use) for use in program.mentions("data") if isinstance(use, ast.Attribute) and
+                    is_stored(use) and isinstance(parent_of(use), ast.Assign) and name_of(use.value) != "self" and
+                    not re.fullmatch(rf"{re.escape(ast.unparse(use))}\.(half|float|bfloat16|to|clamp)\([^()]*\)",
+                                     ast.unparse(parent_of(use).value))),
+                   "may give a weight other strides than its optimizer state, which a fused kernel does not support")
     if arguments[0].startswith("SGD"):
         # By default, DDP itself needs a gradient for every weight in every step.
         uses_all = program.mentions("DistributedDataParallel") and not program.mentions("find_unused_parameters")
-        program.forbid([*_unfreezing(program), *filter(selects_layers, [] if uses_all else program.forward_code())],
+        program.forbid([*_unfreezing(program), *filter(is_stored, program.mentions("grad")),
+                        *filter(selects_layers, [] if uses_all else program.forward_code())],
                        "may start to train a weight later, for which fused SGD would have no momentum")
 
 
@@ -208,13 +215,16 @@ def _sdpa(program: Program, statement: Any, arguments: list[str]) -> None:
         if not program.ignores_result(call, 1):
             program.forbid([statement], "may use the attention weights, which SDPA does not compute")
         if len(call.args) > 3 or any(each.arg is None or "mask" in each.arg for each in call.keywords):
-            require_same_hidden_rows(program, is_added=True)
+            require_no_finite_mask(program)
+            program.forbid((each for each in program.mentions("isnan", "isfinite", "nan_to_num", "nan_to_num_")
+                            if not enclosing(each, ast.Assert)),
+                           "may act on the NaN of a fully masked query, which SDPA lacks")
     elif "set_attn_implementation" in arguments[0]:
         program.forbid(program.mentions("attentions", "head_mask"), "needs the attention weights, which SDPA lacks")
 
 
 CONDITIONS: dict[str, Callable[[Program, Any, list[str]], None]] = {
-    "no_sync": _no_sync, "checkpointing": _checkpointing, "compile": _compile, "shard_optimizer": _shard_optimizer,
+    "checkpointing": _checkpointing, "compile": _compile, "shard_optimizer": _shard_optimizer,
     "fsdp_wrap": _fsdp_wrap, "fused_optimizer": _fused_optimizer, "channels_last": _channels_last, "sdpa": _sdpa,
     "autocast": _autocast}
 
@@ -223,8 +233,11 @@ def require(rule: str, program: Program, statement: Any, arguments: list[str]) -
     """Raises NoPatch unless the program meets the conditions for a change of `rule` at `statement`, which is None
     for an argument on the Trainer's command line."""
     if rule in ("sdpa", "compile", "compile_loss"):
-        program.forbid((each for each in program.mentions("create_graph")
-                        if ast.unparse(each) == "create_graph=True"), "needs a double backward pass")
+        program.forbid([*(each for each in program.mentions("create_graph") if isinstance(each, ast.keyword) and
+                          getattr(each.value, "value", None) is not False and name_of(each.value) != "create_graph"),
+                        *(each for each in unknown_libraries(program.nodes)
+                          if library_path(each).startswith(("torch.autograd.", "torch.func.")))],
+                       "may need a double backward pass")
     if rule in CONDITIONS:
         CONDITIONS[rule](program, statement, arguments)
 

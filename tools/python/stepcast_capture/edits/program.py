@@ -86,10 +86,32 @@ def runs_implicitly(function: ast.FunctionDef) -> bool:
     return function.name == "forward" or function.name.startswith("__") and not function.name.endswith("init__")
 
 
+def _resolve_imports(tree: ast.Module, own: set[str]) -> None:
+    """Gives each imported name its full path, which starts with a dot for a module among the user's `own`."""
+    nodes, paths = nodes_in([tree]), {}
+    for alias in (node for node in nodes if isinstance(node, ast.alias)):
+        statement, first = parent_of(alias), alias.name.partition(".")[0]
+        module = "." * statement.level + (statement.module or "") if isinstance(statement, ast.ImportFrom) else ""
+        path = f"{module}.{alias.name}" if module else alias.name if alias.asname else first
+        is_own = module in own or f"{module}.{alias.name}".lstrip(".") in own
+        paths[alias.asname or first] = "." * is_own + path
+        if first == "*":
+            vars(alias)["imported"] = paths[first]
+    named = [(node, name) for node in nodes if (name := getattr(node, "id", getattr(node, "arg", ""))) in paths]
+    local = {(enclosing(node), name) for node, name in named if is_stored(node) or isinstance(node, ast.arg)}
+    for node, name in named:
+        if isinstance(node, ast.Name) and not any((scope, name) in local for scope in ancestors(node)):
+            vars(node)["imported"] = paths[name]
+
+
 class Program:
     def __init__(self, sources: dict[str, Source]) -> None:
         self._files = {source.tree: os.path.basename(file) for file, source in sources.items()}
         self.nodes = nodes_in(self._files)
+        modules = [file.removesuffix(".py").removesuffix("/__init__").split("/") for file in sources]
+        own = {".".join(parts[start:]) for parts in modules for start in range(1, len(parts))} - {"torch"}
+        for tree in self._files:
+            _resolve_imports(tree, own)
         self._shared = {name for node in self.nodes if isinstance(node, (ast.Global, ast.Nonlocal))
                         for name in node.names}
         self._mentions: dict[str, list[Any]] = {}
@@ -98,10 +120,6 @@ class Program:
             self._mentions.setdefault(name_of(node), []).append(node)
             if isinstance(node, (ast.FunctionDef, ast.ClassDef)):
                 self._definitions.setdefault(node.name, []).append(node)
-        for node in self.nodes:
-            if isinstance(node, ast.alias) and node.asname and node.asname != node.name:
-                self._mentions.setdefault(node.name, []).extend(self.mentions(node.asname))
-                self._definitions.setdefault(node.asname, []).extend(self.definitions(node.name))
 
     def mentions(self, *names: str) -> list[Any]:
         return [node for name in names for node in self._mentions.get(name, ())]
@@ -137,7 +155,7 @@ class Program:
         # A module may keep a function or a callable object under any name.
         kept = [node.value for node in self.nodes if isinstance(node, ast.Assign) and
                 isinstance(node.targets[0], ast.Attribute) and
-                (isinstance(node.value, (ast.Name, ast.Lambda)) or called_name(node.value) == "partial")]
+                (isinstance(node.value, (ast.Name, ast.Attribute, ast.Lambda)) or called_name(node.value) == "partial")]
         callables = [each for each in (*kept, *self.definitions("__call__")) if not self._loads_data(each)]
         return self.reached_from([*self.definitions("forward"), *hooks, *callables],
                                  lambda node: isinstance(node, ast.ClassDef))
@@ -221,6 +239,12 @@ class Program:
                         is_stored(each) and enclosing(each, (ast.FunctionDef, ast.Module)) is scope
                         for each in self.mentions(call.func.id)):
                     yield call
+
+    @staticmethod
+    def arguments_for(call: Any, parameter: ast.arg) -> list[Any]:
+        names = [each.arg for each in parent_of(parameter).args if each.arg != "self"]
+        given = [*zip(names, call.args), *((each.arg, each.value) for each in call.keywords)]
+        return [value for name, value in given if name in (parameter.arg, None) or isinstance(value, ast.Starred)]
 
     def ignores_result(self, call: Any, index: int) -> bool:
         """Returns whether nothing reads the element `index` of the tuple that `call` returns."""

@@ -11,6 +11,7 @@ import re
 from collections.abc import Callable
 from typing import Any
 
+from stepcast_capture.edits.effects import side_effects, unknown_libraries
 from stepcast_capture.edits.program import (Program, changed_by, enclosing, is_called, is_stored, nodes_in,
                                             outer_variables, root_of, words_in)
 from stepcast_capture.edits.source import NoPatch, Source, ancestors, called_name, name_of, parent_of
@@ -86,7 +87,12 @@ def _require_unchanged(program: Program, expression: str, code: list[Any], model
         return any(ast.unparse(each) in holders and
                    (node in own or root_of(each) in {"self", *outer_variables(nodes_in([each]))}) for each in given)
 
-    program.forbid(filter(may_change, [*program.reached_from(code), *program.forward_code()]),
+    # A call may change one of the holders under another name.
+    reached = program.reached_from(code)
+    calls = [node for node in reached if holders and isinstance(node, ast.Call) and
+             not program.definitions(called_name(node))]
+    program.forbid([*filter(may_change, [*reached, *program.forward_code()]),
+                    *side_effects(program, calls, in_model=False)],
                    "may change the condition of the update after the forward pass has begun")
 
 
@@ -128,6 +134,9 @@ def _require_unused(program: Program, unreduced: list[Any], passes: list[Any], m
     owners = {model, *(ast.unparse(each.value) for each in program.mentions("zero_grad")
                        if isinstance(each, ast.Attribute))}
     loop = [each for each in ancestors(passes[0]) if isinstance(each, (ast.For, ast.While))][-1:]
+    in_loop = set(program.reached_from(loop or passes)) - set(program.forward_code())
+    program.forbid(unknown_libraries(filter(in_loop.__contains__, unreduced)),
+                   "may use gradients that no_sync() has left unreduced")
     program.forbid((node for node in unreduced if isinstance(node, ast.Call) and set(loop) & set(ancestors(node)) and
                     not program.definitions(called_name(node)) and not hasattr(builtins, called_name(node)) and
                     any(ast.unparse(each) in owners or called_name(each) == "parameters"
@@ -184,5 +193,10 @@ def skip_reductions(source: Source, lines: list[int], model: str) -> None:
     program.forbid((node for node in nodes_in(passes) if ast.unparse(node) == f"{model}.module" and
                     not isinstance(parent_of(node), ast.Attribute)), "may bypass DDP")
     _require_unused(program, unreduced, passes, model)
+    if sum(isinstance(node, ast.Call) and ast.unparse(node.func) == model for node in ast.walk(forward)) != 1:
+        program.forbid([*program.mentions("register_buffer", "Buffer"), *unknown_libraries(program.nodes)],
+                       "may make buffers, which DDP does not broadcast under no_sync()")
+    # DDP reads the flags in its forward pass. Restoring both keeps its broadcasts of buffers, and all its other calls.
+    source.insert_after(forward, [f"{model}.require_backward_grad_sync = {model}.require_forward_param_sync = True"])
     first = next(each for each in passes if forward in ast.walk(each))
     source.insert_before(first, [f"{model}.require_backward_grad_sync = {condition}"])

@@ -29,10 +29,14 @@ def ancestors(node: Any) -> Iterator[Any]:
 
 
 def name_of(node: Any) -> str:
-    """Returns "b" for b, a.b, f(b=1) and the string in getattr(a, "b") or state["a.b"], and otherwise ""."""
+    """Returns "b" for b, a.b, f(b=1) and the string in getattr(a, "b") or state["a.b"], and otherwise "". A function
+    that is imported under an alias has its original name."""
+    if hasattr(node, "imported") and not isinstance(parent_of(node), ast.Attribute):
+        return str(node.imported.rpartition(".")[2])
     if isinstance(node, ast.Constant):
         parent = parent_of(node)
-        is_name = called_name(parent) in ("getattr", "setattr", "register_buffer", "get_buffer", "methodcaller") or \
+        is_name = called_name(parent) in ("getattr", "setattr", "register_buffer", "get_buffer", "methodcaller",
+                                          "add_module") or \
             isinstance(parent, ast.Subscript) and (getattr(parent.value, "attr", "") in ("_buffers", "__dict__") or
                                                    "." in str(node.value))
         return node.value.rpartition(".")[2] if is_name and isinstance(node.value, str) else ""
@@ -41,8 +45,18 @@ def name_of(node: Any) -> str:
 
 def called_name(node: Any) -> str:
     """Returns "softmax" for both softmax(x) and F.softmax(x), and "" for a node that is no such call."""
-    function = node.func if isinstance(node, ast.Call) else None
-    return function.id if isinstance(function, ast.Name) else getattr(function, "attr", "")
+    return name_of(node.func) if isinstance(node, ast.Call) else ""
+
+
+def library_path(node: Any) -> str:
+    """Returns "torch.nn.functional.gelu" for F.gelu, and "" unless `node` is the whole name of a library's member."""
+    if isinstance(parent_of(node), ast.Attribute):
+        return ""
+    members = ""
+    while isinstance(node, ast.Attribute):
+        node, members = node.value, f".{node.attr}{members}"
+    path: str = getattr(node, "imported", ".")
+    return "" if path.startswith(".") else path + members
 
 
 def names_in(nodes: Any, context: type = ast.Load) -> list[ast.Name]:

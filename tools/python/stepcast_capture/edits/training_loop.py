@@ -2,9 +2,10 @@
 from __future__ import annotations
 
 import ast
+import re
 from typing import Any
 
-from stepcast_capture.edits.program import changed_by, nodes_in, words_in
+from stepcast_capture.edits.program import changed_by, enclosing, nodes_in, words_in
 from stepcast_capture.edits.source import NoPatch, Source, called_name, name_of, variables_in
 
 
@@ -26,11 +27,14 @@ def _forward_statements(source: Source, forward: int, backward: int) -> list[Any
     casts = {"float", "double", "argmax"}
     readers = [node for node in ast.walk(source.scope_of(first)) if isinstance(node, ast.Call) and
                variables_in(node) & results - loss and not casts & words_in(node)]
-    helpers = source.program.reached_from(each for call in readers
-                                          for each in source.program.definitions(called_name(call)))
-    source.program.forbid((node for node in (*readers, *helpers)
-                           if called_name(node) == "numpy" and not casts & words_in(node)),
-                          "would fail for a result in bf16")
+    for call in readers:
+        # The capture itself tries the code that every microbatch runs.
+        statement = enclosing(call, ast.stmt)
+        is_tried = statement in statements and not hasattr(statement, "body")
+        code = [call, *source.program.reached_from(source.program.definitions(called_name(call)))]
+        source.program.forbid((node for node in code if (not is_tried or node is not call and enclosing(node, ast.If))
+                               and re.fullmatch(r"numpy|(?!add_$|copy_$|mul_$)[a-z]\w+_", called_name(node)) and
+                               not casts & words_in(node)), "may fail for a result in bf16")
     while len(statements) > 1 and not variables_in(statements[-1], ast.Store) & loss:
         statements.pop()
     # Go inside a `with`, which may be an autocast that the script has disabled.

@@ -84,7 +84,8 @@ class WeightLoop:
     def _value(self, node: Any) -> str:
         """Returns an expression for the list of the node's values in all iterations, or for its only value."""
         if not self._varies(node):
-            if any(isinstance(each, ast.Call) for each in ast.walk(node)):  # It may differ in each iteration.
+            if any(isinstance(each, ast.Call) or self._source.program.definitions(getattr(each, "attr", ""))
+                   for each in ast.walk(node)):  # A call or a property may differ in each iteration.
                 raise self._reject(node)
             return self._source.text(node)
         name, *others = variables_in(node) & self._variables
