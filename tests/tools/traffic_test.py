@@ -19,6 +19,7 @@ MODEL = {"name": "small", "num_layers": 2, "hidden_size": HIDDEN, "num_heads": 8
 GRADIENTS = 4 * (2 * (7 * HIDDEN**2 + 2 * HIDDEN) + 2 * HIDDEN**2 + HIDDEN)
 ACTIVATION = 2 * TOKENS * HIDDEN
 FAT_TREE = {"kind": "fat_tree", "nodes_per_leaf": 2, "uplinks": 2}
+PAT = {"collectives": {"algorithm": {"all_gather": "pat", "reduce_scatter": "pat"}}}
 
 
 def job(nodes: int = 4, gpus: int = 1, nics: int = 1, fabric: Json = FAT_TREE, algorithm: str = "ring",
@@ -66,6 +67,25 @@ class AtFluidFidelity(unittest.TestCase):
         links, flows = self.predict(job(gpus=2, algorithm="tree"))
         self.assertEqual(sum(column(flows)), 2 * 7 * GRADIENTS)
         self.assertEqual(sum(column(links, kind="nic_up")), 2 * 3 * GRADIENTS)
+
+    def test_pat_sends_half_as_many_shares_twice_as_far(self) -> None:
+        links, flows = self.predict(job(nodes=8, zero_stage=1) | PAT)
+        # As in Bruck's algorithm, 4, 2 and 1 of the 8 shares go 1, 2 and 4 ranks far. Weights are bf16.
+        for operation, size, direction in ("all_gather", GRADIENTS / 2, 1), ("reduce_scatter", GRADIENTS, -1):
+            self.assertEqual({(row["source"], row["destination"]): float(row["bytes"]) for row in flows
+                              if (row["operation"], row["algorithm"]) == (operation, "pat")},
+                             {(f"node {i} gpu 0", f"node {(i + direction * far) % 8} gpu 0"): size / 2 / far
+                              for i in range(8) for far in (1, 2, 4)})
+        self.assertEqual(sum(column(links, kind="nic_up")), sum(column(flows)))
+
+    def test_a_ring_leaves_a_rack_from_the_tray_of_its_nic(self) -> None:
+        for tp in 1, 2:
+            # NIC i reaches only NIC i of the other rack, and only the four GPUs of its tray can use it.
+            links, flows = self.predict(job(nodes=2, gpus=20, nics=20, fabric={"kind": "rail_only"}, tp=tp))
+            ends = [(row["source"].split(), row["destination"].split()) for row in flows]
+            self.assertEqual({(int(a[3]) // 4, int(b[3]) // 4) for a, b in ends if a[1] != b[1]},
+                             {(tray, tray) for tray in range(5)})
+            self.assertEqual(len(set(column(links, kind="nic_up"))), 1)
 
     def test_nvls_sends_the_buffer_and_one_slice_to_the_switch(self) -> None:
         links, flows = self.predict(job(nodes=1, gpus=8, algorithm="nvls") | {"topology": "dgx-h100"})
@@ -124,6 +144,7 @@ class AtFluidFidelity(unittest.TestCase):
         for reason, scenario in {
                 "sharp": job(algorithm="sharp"),
                 "asynchronous": job(fabric={"kind": "single_switch"}, dp=4, servers={"count": 1, "wait": False}),
+                r"\^pat": job(nodes=1024, zero_stage=1) | PAT,
                 "at most 512": job(nodes=1024, ep=1024) | {
                     "model": MODEL | {"num_experts": 1024, "num_experts_per_tok": 2}},
                 "2,000,000 connections": job(nodes=1024, gpus=8, nics=8, ep=256) | {

@@ -42,9 +42,11 @@ double estimate_connections(const PreparedJob& job, std::uint32_t channel, const
   if (algorithm != Algorithm::kPairwise && algorithm != Algorithm::kPat && !is_scheduled(algorithm))
     return ranks * group.num_channels() * (algorithm == Algorithm::kRing ? 1 : 4);
   if (ranks > kMaxScheduledRanks)
-    reject_traffic(std::string(name_of(algorithm)) + " " + std::string(name_of(what.kind)) +
-                       " among " + with_thousands(ranks) + " ranks",
-                   "use groups of at most " + std::to_string(kMaxScheduledRanks));
+    reject_traffic(
+        std::string(name_of(algorithm)) + " " + std::string(name_of(what.kind)) + " among " +
+            with_thousands(ranks) + " ranks",
+        "use groups of at most " + std::to_string(kMaxScheduledRanks) +
+            (algorithm == Algorithm::kPat ? ", set collectives.algorithm to \"^pat\"" : ""));
   return ranks * ranks;
 }
 

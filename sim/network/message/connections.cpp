@@ -5,12 +5,35 @@
 #include <utility>
 
 #include "sim/collective/tree_shape.h"
+#include "sim/network/exchange_loads.h"
 
 namespace stepcast {
 namespace {
 
 /// Messages (port 0), rings and each of the two trees have separate queue pairs.
 constexpr std::uint64_t kRingPort = 1, kFirstTreePort = 2;
+
+/// Returns a channel's ring. It leaves a rack through the NIC by which it entered, so it must end
+/// in the same tray: from a tray's first GPU, it runs backward. The NVSwitch's load is the same.
+std::vector<std::uint32_t> ring_ending_in_trays(const Fabric& fabric, const GroupGeometry& group,
+                                                int channel) {
+  std::vector<std::uint32_t> ring = group.ring(channel);
+  if (group.num_nodes() == 1) return ring;
+  auto end = ring.begin();
+  for (const std::uint32_t ranks : group.ranks_of_nodes()) {
+    const auto head = std::exchange(end, end + ranks);
+    const Node& node = fabric.node(fabric.node_of(*head));
+    if (gpus_sharing_nics(node) >= node.gpus) continue;
+    std::vector<std::uint32_t> members(head, end);
+    std::ranges::sort(members);
+    const auto trays = relay_sets(fabric, members);
+    // If a tray has only one member, all rings leave through the NIC of their last GPU instead.
+    if (std::ranges::all_of(trays, [](const auto& tray) { return tray.size() > 1; }) &&
+        std::ranges::any_of(trays, [&](const auto& tray) { return tray.front() == *head; }))
+      std::reverse(head + 1, end);
+  }
+  return ring;
+}
 
 }  // namespace
 
@@ -45,7 +68,7 @@ void ConnectionBuilder::add_rings(const GroupGeometry& group, CollectiveKind kin
   const double bytes =
       (is_chain ? size : turns * (ranks - 1) * size / ranks) / group.num_channels();
   for (int channel = 0; channel < group.num_channels(); ++channel) {
-    Ids ring = group.ring(channel);
+    Ids ring = ring_ending_in_trays(routing_, group, channel);
     // A reduction ends at the first rank.
     if (kind == CollectiveKind::kReduce) std::rotate(ring.begin(), ring.begin() + 1, ring.end());
     const auto first = static_cast<std::uint32_t>(connections_.size());
