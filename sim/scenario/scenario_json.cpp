@@ -262,7 +262,7 @@ class ScenarioReader {
                              ? fields_.integer("num_gpus", kGpus, scenario_.plan.world_size())
                              : fields_.integer("num_gpus", kGpus);
     if (open_gpus_.value_or(0) > 0) scenario_.num_gpus = *open_gpus_;
-    if (plan && !plan->member("dp")) derive_dp();
+    if (plan && !plan->member("dp")) derive_dp(*plan);
     if (plan) shard_bf16_optimizer();
   }
 
@@ -290,10 +290,12 @@ class ScenarioReader {
   }
 
   /// The replicas take the GPUs that the other degrees leave.
-  void derive_dp() {
+  void derive_dp(const JsonValue& given) {
     Plan& plan = scenario_.plan;
     const std::int64_t replica = plan.tp * plan.cp * plan.pp;
     if (scenario_.num_gpus % replica == 0) plan.dp = scenario_.num_gpus / replica;
+    if (plan.servers.are_used() && !plan.servers.waits && !given.member("sites"))
+      plan.sites = plan.dp;
   }
 
   void read_teacher_from(const JsonValue& value) {

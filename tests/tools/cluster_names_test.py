@@ -157,6 +157,11 @@ class OwnTopologies(Commands):
         flags = "--topology own.json --gpus 16"
         self.assertLess(self.step(f"{flags} --slow 'nic 0 = 2' --slow 'nic 1 = 2'"), 1.01 * self.step(flags))
 
+    def test_asynchronous_servers_take_their_replicas_from_the_gpus(self) -> None:
+        flags = f"predict {MODEL} --topology dgx-h100 --gpus 16 --mbs 1 --tp 1 --pp 1 --zero-stage 0"
+        flags += " --set plan.servers.count=1 --set plan.servers.wait=false"
+        self.assertEqual(self.json(flags)["step_time_s"], self.json(flags + " --dp 16")["step_time_s"])
+
     def test_a_smaller_node_keeps_the_nics_of_its_gpus(self) -> None:
         steps = []
         for nics, speed in ((32, "10 Gb/s"), (8, "40 Gb/s")):

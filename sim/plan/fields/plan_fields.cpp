@@ -458,7 +458,8 @@ void settle_sites(Fields& fields, Plan& plan) {
   if (has_asynchronous_servers(plan)) {
     plan.between_sites.pattern = BetweenSites::Pattern::kServers;
     if (!fields.has("sites")) plan.sites = plan.dp;
-    if (plan.sites == 1)
+    // If neither is stated, the scenario derives both from its GPUs.
+    if (plan.sites == 1 && (fields.has("dp") || fields.has("sites")))
       fields.reject("servers",
                     "with \"wait\": false needs several replicas; use a larger dp, or sites");
   } else if (plan.sites > 1 && !fields.has("between_sites")) {

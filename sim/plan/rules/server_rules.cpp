@@ -12,7 +12,7 @@ std::vector<Problem> check_servers(const Plan& plan, const Topology& topology,
   const auto add = [&](std::string path, std::string message) {
     problems.push_back({.path = std::move(path), .message = std::move(message)});
   };
-  if (plan.dp * plan.cp == 1)
+  if (plan.dp * plan.cp == 1 || (!plan.servers.waits && plan.sites == 1))
     add("plan.servers", "requires more than one data-parallel replica; remove it, or add replicas");
   if (!topology.data_centers.empty())
     add("plan.servers", "must be in a single data center, but " + topology.name +
