@@ -87,6 +87,11 @@ void apply_profiles(const Changes& profiles, const Library& library, RunScenario
   run.scenario.published = measured;
 }
 
+/// Returns whether `run` ran out of memory, and therefore limits the plans of a search.
+bool limits_search_memory(const MeasuredRun& run) {
+  return run.is_of_job && run.scenario.published.out_of_memory && !run.scenario.recorded;
+}
+
 /// Adds the verdict on `run` to `all`, and the run to `runs` if it may correct predictions.
 void add_read_run(RunScenario run, const MeasurementContext& context, UserMeasurements& all,
                   std::vector<CheckedRun>& runs) {
@@ -104,12 +109,12 @@ void add_read_run(RunScenario run, const MeasurementContext& context, UserMeasur
     report = simulation_of(run, context);
   }
   run.is_of_job = judged.is_of_job;
+  const bool is_used = (run.is_of_job && context.shows_verdicts) || limits_search_memory(judged);
   add_judged_run(std::move(judged), all.judged.runs);
   if (run.has_other_settings) return;
   // A run that only ran out of memory, for example, has nothing to teach, and its verdict says all.
   const Observation lesson = observation_of("", run.scenario, report);
-  if (run.is_of_job && context.shows_verdicts && lesson.time_ratio == 0 && lesson.memory_ratio == 0)
-    return;
+  if (is_used && lesson.time_ratio == 0 && lesson.memory_ratio == 0) return;
   add_plausible_run(run, report, context, runs);
 }
 
@@ -347,12 +352,8 @@ UserMeasurements read_user_measurements(std::span<const std::string> paths,
       all.judged.runs, [](const MeasuredRun& run) { return !run.is_of_job && !run.is_probe; });
   if (context.shows_verdicts && other != all.judged.runs.end())
     note_unused_baseline(*other, context);
-  // A run that ran out of memory corrects nothing, but limits the plans of a search.
-  const bool limits_memory = std::ranges::any_of(all.judged.runs, [](const MeasuredRun& run) {
-    return run.is_of_job && run.scenario.published.out_of_memory && !run.scenario.recorded;
-  });
   if (paths.size() > all.judged.findings.size() && runs.empty() && all.profiles.empty() &&
-      !is_about_run && !limits_memory) {
+      !is_about_run && std::ranges::none_of(all.judged.runs, limits_search_memory)) {
     note_verdicts(all.judged, context.notes);
     reject_without_runs(paths, std::span(context.notes.all()).subspan(earlier_notes));
   }

@@ -270,6 +270,7 @@ class Verdicts(unittest.TestCase):
                 with open(f"{folder}/{name}.json", "w") as file:
                     json.dump(data, file)
             self.assertIn("its run ran out of memory", screen(f"search {folder}/study.json --effort 0.02"))
+        self.assertNotIn("left out", screen("search --measured oom --effort 0.02", job))
         self.assertIn("a plan may use", screen("search --design-network --gpus 16 --effort 0.02", failed))
         self.assertIn("faster plan", screen("predict --mbs 1 --measured 0.3s", job))
         self.assertNotIn("faster plan", screen("predict --mbs 1 --measured 0.3s", failed))
