@@ -130,7 +130,12 @@ class MegatronCheck : public FrameworkCheck {
     const NumberFormats& formats = training_.formats;
     reject_if(training_.precision == Dtype::kTf32, "training.precision",
               "has no flag for TF32; use \"bf16\" or \"fp32\"");
-    reject_if(!uses_adam() && training_.optimizer != "sgd" && training_.optimizer != "muon",
+    const bool has_fp8_moments = training_.optimizer == "adam_8bit";
+    reject_if(
+        has_fp8_moments && training_.precision != Dtype::kBf16 && size_of(training_.precision) > 1,
+        "training.optimizer", "is exported with 8-bit moments only for bf16 weights; use adam");
+    reject_if(!uses_adam() && !has_fp8_moments && training_.optimizer != "sgd" &&
+                  training_.optimizer != "muon",
               "training.optimizer", "does not have this optimizer; use adam, adamw, sgd or muon");
     reject_if(!formats.master_weights, "training.master_weights",
               "always has master weights; remove it");
@@ -205,6 +210,9 @@ class MegatronCheck : public FrameworkCheck {
     const NumberFormats& formats = training_.formats;
     reject_if(plan_.zero_stage == 0 && formats.has_half_moments(), "plan.zero_stage",
               "needs the distributed optimizer for 16-bit moments; use 1");
+    reject_if(training_.optimizer == "adam_8bit" &&
+                  (plan_.zero_stage == 0 || megatron_uses_fsdp2(scenario_, plan_)),
+              "plan.zero_stage", "needs the distributed optimizer for 8-bit moments; use 1");
     reject_if(plan_.zero_stage == 0 && formats.low_precision_gather, "plan.zero_stage",
               "needs the distributed optimizer for weights in FP8 or FP4; use 1");
     reject_if(

@@ -313,6 +313,11 @@ std::string accelerate_script(const Scenario& scenario, const LaunchOptions& opt
       .arguments = {"\"$RUN_DIR/train.py\""},
       .to_set = trainer_settings_to_set(scenario, options),
       .resumes = trainer_resumes(scenario, options)};
+  if (scenario.training.precision == Dtype::kFp32 && scenario.traits.fused_norm &&
+      !has_liger_layers(scenario) && scenario.topology.device.peak(Dtype::kTf32).value() > 0)
+    job.comments.emplace_back(
+        "Accelerate runs a compiled fp32 model in TF32. To predict that, set "
+        "training.precision=tf32.");
   if (!runs_on_cpus(scenario)) job.environment = {"PYTORCH_ALLOC_CONF=expandable_segments:True"};
   // Clipping offloaded gradients needs Gloo beside NCCL, which Accelerate adds only for this pair.
   if (!deepspeed && scenario.plan.replicas.offload == Offload::kWeights && !runs_on_cpus(scenario))

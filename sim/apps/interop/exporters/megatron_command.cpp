@@ -197,8 +197,9 @@ void add_training(Flags& flags, const Training& training, std::int64_t micro_bat
   flags.add_if(training.precision == Dtype::kBf16 || is_scaled, "--bf16");
   flags.add_if(training.precision == Dtype::kFp16, "--fp16");
   if (is_scaled) add_formats(flags, training);
-  // Export "adamw" as "adam", because Megatron-LM's Adam already uses decoupled weight decay.
-  flags.add("--optimizer " + (training.optimizer == "adamw" ? "adam" : training.optimizer));
+  // Megatron-LM's Adam has AdamW's decoupled weight decay, and other flags select 8-bit moments.
+  flags.add("--optimizer " +
+            (training.optimizer.starts_with("adam") ? "adam" : training.optimizer));
 }
 
 /// Returns the flags for the model dimensions, parallelism plan, training settings and software

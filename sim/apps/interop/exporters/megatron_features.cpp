@@ -92,8 +92,11 @@ std::vector<std::string> megatron_memory_flags(const Scenario& scenario) {
     flags.emplace_back("--megatron-fsdp-main-grads-dtype fp32");
   const bool half_moments = training.formats.has_half_moments();
   const bool offloads = plan.replicas.offload == Offload::kOptimizer;
-  if (half_moments || offloads) flags.emplace_back("--use-precision-aware-optimizer");
+  const bool fp8_moments = training.optimizer == "adam_8bit";
+  if (half_moments || fp8_moments || offloads)
+    flags.emplace_back("--use-precision-aware-optimizer");
   if (half_moments) flags.emplace_back("--exp-avg-dtype bf16 --exp-avg-sq-dtype bf16");
+  if (fp8_moments) flags.emplace_back("--exp-avg-dtype fp8 --exp-avg-sq-dtype fp8");
   if (offloads) flags.emplace_back("--optimizer-cpu-offload --optimizer-offload-fraction 1.0");
   if (traits.fused_loss) flags.emplace_back("--cross-entropy-loss-fusion");
   // Transformer Engine overlaps the copies with compute only if two layers stay on the GPU.
