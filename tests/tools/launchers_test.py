@@ -116,6 +116,8 @@ class Launchers(unittest.TestCase):
 
     def test_a_file_that_may_have_changed_is_unknown(self) -> None:
         for edit in ("sed -i s/1/3/ ds.json", "sed -i s/1/3/ *.json", "perl -pi -e s/1/3/ $ROOT/ds.json",
+                     "cp sub/*.json .", "cp -r sub/. .", "cp -t . sub/ds.json", "rsync -a sub/ .",
+                     "find . -name '*.json' -exec sed -i 1d {} +",
                      "cp sub/ds.json .", "mv new ds.json", "python make.py --out=ds.json", "echo x >> ds.json",
                      "python -c \"open('ds.json', 'w')\"", f"[ -f x ] && {STAGE_3} > ds.json", "make > $PWD/ds.json"):
             with self.subTest(edit):
@@ -125,6 +127,42 @@ class Launchers(unittest.TestCase):
         self.scenario("sed -i s/1/3/ ds.json" + ZERO + "ds.json", "--with sub/ds.json")
         self.assert_says("sed -i 1d hosts; deepspeed -H hosts" + TRAINER, 2, "sed in line 1 may change it")
         self.assert_says("sed -i 1d factory.yaml; lmf train factory.yaml", 2, "sed in line 1 may change it")
+
+    def test_a_file_that_is_only_read_stays_known(self) -> None:
+        self.scenario("python -m json.tool ds.json; git add ds.json; tar czf a.tgz ds.json; aws s3 cp ds.json s3://a\n"
+                      "cp sub/*.py .; cp *.json sub; find . -name '*.txt' -exec sed -i 1d {} +" + ZERO + "ds.json")
+
+    def test_models_and_data_sets_are_those_that_the_command_sees(self) -> None:
+        for count, folder in enumerate((self.folder, self.folder / "sub"), 1):
+            (folder / "m").mkdir()
+            (folder / "m/config.json").write_text(json.dumps(
+                {"model_type": "llama", "num_hidden_layers": count, "hidden_size": 256, "num_attention_heads": 4}))
+            (folder / "d.jsonl").write_text('{"text": "a b"}\n' * count)
+            (folder / "a.yml").write_text("base_model: m\nsequence_len: 64\ndatasets:\n- path: d.jsonl\n")
+        scenario = self.scenario("cd sub; axolotl train a.yml")
+        self.assertEqual((scenario["model"]["num_layers"], scenario["run"]["samples"]), (2, 2))
+        self.assert_says("cp sub/d.jsonl .; axolotl train a.yml", 0, "the script's changes to d.jsonl")
+        for verl in ("torchrun --nproc_per_node 8 -m verl.trainer.fsdp_sft_trainer data.train_files=a "
+                     "model.partial_pretrain=m data.micro_batch_size_per_gpu=1",
+                     "python -m verl.trainer.main_ppo algorithm.adv_estimator=grpo actor_rollout_ref.model.path=m "
+                     "data.train_files=a actor_rollout_ref.actor.use_dynamic_bsz=True"):
+            self.assertIn("sub/m/config.json", json.dumps(self.scenario("cd sub; " + verl)))
+            self.assert_says("sed -i 1d m/config.json; " + verl, 3, "the script may change m/config.json")
+
+    def test_words_that_change_no_count_are_accepted(self) -> None:
+        for start, gpus in (("conda run -n deepspeed --no-capture-output python", 1),
+                            ("srun -N2 --ntasks-per-node 8 -J deepspeed --mpi=pmix python", 16),
+                            ("torchrun --master_addr ${ADDRESS:-} --nproc_per_node 4", 4),
+                            ("ft_launcher --ignore-missing-fault-tol-cfg --nproc_per_node 4", 4)):
+            self.assertEqual(self.scenario(start + TRAINER)["num_gpus"], gpus, start)
+
+    def test_only_torchrun_reads_its_variables(self) -> None:
+        for start, gpus in (("deepspeed --num_nodes 1 --num_gpus 4", 4), ("mpirun -np 4 python", 4), ("", 16),
+                            ("srun --mpi=pmix torchrun --nproc_per_node 4", 8), ("--nnodes 3", 24)):
+            line = f"import megatron-lm --topology dgx-h100 -o - -- {start}{MEGATRON}"
+            run = subprocess.run([PROGRAM, *line.split()], capture_output=True, text=True,
+                                 env={**os.environ, "PET_NNODES": "2", "PET_NPROC_PER_NODE": "8"})
+            self.assertIn(f'"num_gpus": {gpus},', run.stdout, start + run.stderr)
 
     def test_a_substitute_is_named(self) -> None:
         self.assert_says(ZERO + "/absent/ds.json", 0, "/absent/ds.json is the file ds.json")

@@ -124,6 +124,10 @@ class OtherValues(unittest.TestCase):
         self.assert_field("plan.offload", "weights", "axolotl", keys)
         self.assertIn("fsdp_config has no effect", self.assert_field("plan.zero_stage", 0, "trl", keys))
 
+    def test_axolotls_fsdp2_has_no_sharding_strategy(self) -> None:
+        self.assert_field("plan.reshard_after_forward", False, "axolotl", {
+            "fsdp_version": 2, "fsdp_config": {"sharding_strategy": "FULL_SHARD", "reshard_after_forward": False}})
+
     def test_transformers_4_wraps_layers_only_on_request_or_for_adapters(self) -> None:
         for words, adapts, wraps in [("", False, False), (" auto_wrap", False, True), ("", True, True)]:
             self.assert_field("plan.reshard_after_forward", wraps, "trl",
@@ -133,6 +137,21 @@ class OtherValues(unittest.TestCase):
         for framework, key in [("axolotl", "gradient_checkpointing"), ("axolotl", "activation_offloading"),
                                ("axolotl", "ring_attn_func"), ("ms-swift", "lora_dtype")]:
             self.assertIn(f'{key} = "other" is not supported', run_import(framework, {key: "other"}).stderr)
+
+    def test_fp16_and_bf16_exclude_each_other(self) -> None:
+        self.assertEqual(run_import("trl", {"fp16": True, "bf16": True}).returncode, 3)
+        self.assertEqual(run_import("trl", {"bf16": True}, "--set", "fp16=true").returncode, 3)
+        self.assert_field("training.precision", "bf16", "trl", {"fp16": True}, "--set", "bf16=true")
+
+    def test_exports_state_the_number_formats(self) -> None:
+        for framework, keys, target, words in [
+                ("megatron", recorded("megatron")["bases"]["aware"]["keys"], "megatron-lm", "--exp-avg-sq-dtype fp8"),
+                ("trl", {"bf16": False, "torch_compile": True, "loss_type": "nll"}, "accelerate", "model in TF32")]:
+            with tempfile.TemporaryDirectory() as folder:
+                path = pathlib.Path(folder, "run.json")
+                path.write_text(run_import(framework, keys).stdout.replace('"tf32"', '"fp32"'))
+                run = subprocess.run([STEPCAST, "export", target, path, "-o", "-"], capture_output=True, text=True)
+            self.assertIn(words, run.stdout, run.stderr)
 
     def test_the_tokenizer_decides_the_vocabulary(self) -> None:
         keys = {**recorded("megatron")["bases"]["gpt"]["keys"], "--tokenizer-type": "HuggingFaceTokenizer",

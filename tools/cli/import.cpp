@@ -7,6 +7,7 @@
 
 #include "sim/apps/interop/importers/run_import.h"
 #include "sim/apps/interop/importers/versions/unused_versions.h"
+#include "sim/apps/interop/shell/launcher.h"
 #include "sim/apps/rl/verl/verl_import.h"
 #include "sim/base/file_io.h"
 #include "sim/base/json_writer.h"
@@ -100,11 +101,18 @@ TrainingLog read_log_aloud(const std::string& file) {
 /// Returns the words of the training command, with the sizes that torchrun would take from its
 /// environment if the command lacks them.
 std::vector<std::string> with_launcher_environment(std::vector<std::string> words) {
-  const auto options =
-      std::ranges::find_if(
-          words,
-          [](const std::string& word) { return word.starts_with("--") || word.ends_with(".py"); }) -
-      words.begin();
+  std::ptrdiff_t options = 0;
+  shell::Invocation call;
+  for (const std::string& word : words) {
+    if (word.ends_with(".py")) break;
+    call.words.push_back({.text = shell::plain_script(word)});
+    if (shell::launcher_named(word) == shell::LauncherKind::kTorchrun)
+      options = std::ssize(call.words);
+  }
+  // Words that begin with the program are those of a command from which torchrun was removed.
+  if (!call.words.empty() &&
+      shell::read_launcher(call, call.words.size(), {}).kind != shell::LauncherKind::kTorchrun)
+    return words;
   for (const auto& [variable, option] :
        {std::pair("PET_NNODES", "--nnodes="), std::pair("PET_NPROC_PER_NODE", "--nproc-per-node=")})
     if (const char* const value = std::getenv(variable))

@@ -27,7 +27,7 @@ constexpr LauncherSyntax kLauncherSyntaxes[] = {
      "-np np -n np -x env -e env -B bind -v bind -H host -hostfile hostfile "
      "-machinefile hostfile -npernode npernode"},
     {LauncherKind::kTorchrun, "torchrun ft_launcher torch.distributed.*",
-     "standalone module no_python run_path use_env virtual_local_rank",
+     "standalone module no_python run_path use_env virtual_local_rank ignore_missing_fault_tol_cfg",
      "nnodes nproc_per_node node_rank master_addr master_port rdzv_backend rdzv_endpoint rdzv_id "
      "rdzv_conf local_addr max_restarts monitor_interval start_method role log_dir redirects tee "
      "local_ranks_filter logs_specs event_log_handler duplicate_stdout_filters "
@@ -127,7 +127,7 @@ class LauncherReader {
       start(has_word("--num_gpus* --num_nodes* --hostfile* --include*") ? Kind::kDeepspeed
                                                                         : Kind::kTorchrun);
     for (std::size_t at = 0; at < end_; ++at)
-      if (!read_option(at)) read_other_word(call_.words[at]);
+      if (!names_no_program(at) && !read_option(at)) read_other_word(call_.words[at]);
     if (const std::string visible = call_.variable("CUDA_VISIBLE_DEVICES"); is_known(visible))
       launch_.visible_gpus = std::ssize(split_at(visible, ", "));
     // DeepSpeed's --num_gpus does not imply one node, because its hostfile has a default path.
@@ -167,6 +167,14 @@ class LauncherReader {
     reject(values_.at(option), "--" + option + " = \"" + text(option) + "\" " + rule);
   }
 
+  /// Returns whether the word `at` names an environment, a package or a job after a launcher, as in
+  /// "conda run -n deepspeed".
+  bool names_no_program(std::size_t at) const {
+    return at > 0 && launch_.kind == Kind::kNone &&
+           is_listed(call_.words[at].text, "deepspeed accelerate") &&
+           is_listed(call_.words[at - 1].text, "-n --name -J --job-name --with --extra");
+  }
+
   /// Forgets the earlier words, which belong to an outer command such as srun.
   void start(Kind kind) {
     launch_ = {.kind = kind};
@@ -192,7 +200,9 @@ class LauncherReader {
       value.text.erase(0, spelling.size() + (value.text[spelling.size()] == '=' ? 1 : 0));
     } else if ((next.starts_with("--") && next.find(' ') == std::string::npos) ||
                (!is_strict() && launcher_named(next) != Kind::kNone)) {
-      if (is_strict()) reject(value, "the launcher's option " + spelling + " lacks its value");
+      // An address such as ${MASTER_ADDR:-} is empty only here, and changes no count.
+      if (is_strict() && !is_listed(name, "master_* rdzv_* main_process_*"))
+        reject(value, "the launcher's option " + spelling + " lacks its value");
       return true;
     } else {
       value = call_.words[++at];

@@ -19,6 +19,20 @@ std::string find_named_path(const std::string& path, const std::string& named_in
   return "";
 }
 
+std::string NamedFiles::locate(const std::string& name, const std::string& named_in) const {
+  const std::string path = (std::filesystem::path(folder) / name).lexically_normal();
+  std::error_code failed;
+  return follows_cd && !name.empty() && std::filesystem::exists(path, failed)
+             ? path
+             : find_named_path(name, named_in);
+}
+
+bool NamedFiles::is_stale(const std::string& name, const std::string& named_in) const {
+  const std::string path = locate(name, named_in);
+  std::error_code failed;
+  return !path.empty() && (changed(name) || changed(std::filesystem::absolute(path, failed)));
+}
+
 std::optional<NamedFile> NamedFiles::changed(const std::string& name) const {
   const std::string path =
       (std::filesystem::path(name.starts_with('$') ? "" : folder) / name).lexically_normal();

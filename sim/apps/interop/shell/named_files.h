@@ -31,6 +31,11 @@ struct NamedFiles {
   /// unknown parts as the script writes them, or as `*` if any matching file may have changed.
   std::map<std::string, NamedFile> written = {};
 
+  /// Calls find_named_path(), unless `name` is in the folder that `cd` has selected. It serves for
+  /// models and data sets, which have no substitutes.
+  std::string locate(const std::string& name, const std::string& named_in) const;
+  /// Returns whether the script may have changed the file that locate() finds.
+  bool is_stale(const std::string& name, const std::string& named_in) const;
   /// Returns what the script has made of the file `name`, or nothing if it has not touched it.
   std::optional<NamedFile> changed(const std::string& name) const;
   /// Returns the file `name`, which appears in the file `named_in`, or nothing if it is not found.

@@ -2,6 +2,7 @@
 // branches and loops merge files as they merge variables.
 #include <algorithm>
 #include <filesystem>
+#include <set>
 
 #include "sim/apps/interop/shell/interpreter.h"
 #include "sim/base/plain_text.h"
@@ -23,6 +24,31 @@ bool edits_in_place(const Fields& words) {
     has_editor |= is_listed(base_name(word.text), "sed gsed perl yq *awk");
   }
   return false;
+}
+
+/// Returns whether a program that can also write files only reads those that `words` name.
+bool only_reads(const Fields& words) {
+  const std::string line = joined(words);
+  for (const char* pattern : {"git add *", "git diff *", "git log *", "tar c*", "tar -c*",
+                              "tar -zc*", "zip *", "srun cat *", "sudo cat *"})
+    if (matches_pattern(line, pattern)) return true;
+  return (words.size() == 4 && words[2].text == "json.tool") ||
+         is_listed(words.back().text, "s3://* gs://* hdfs://*");
+}
+
+/// Returns the paths, below the target folder, of the configurations that a copy of `source`
+/// creates. `source` is a folder or has wildcards. Subfolders are not searched.
+std::set<std::string> copied_configurations(const std::filesystem::path& source) {
+  const std::string name = source.filename();
+  const bool is_glob = name.find_first_of("*?") != std::string::npos;
+  std::set<std::string> paths;
+  std::error_code failed;
+  for (std::filesystem::directory_iterator at(is_glob ? source.parent_path() : source, failed), end;
+       !failed && at != end; at.increment(failed))
+    if (const std::string file = at->path().filename();
+        is_listed(file, "*.json *.yaml *.yml") && (!is_glob || matches_pattern(file, name)))
+      paths.insert(is_glob ? file : name + "/" + file);
+  return paths;
 }
 
 /// Returns `path` with `*` in place of each unknown part.
@@ -75,17 +101,30 @@ void Interpreter::change_files(const Fields& words, const std::string& program) 
     for (const std::string& path : operands)
       if (has_file(path)) write_file(path, "", false);
   } else if (is_listed(name, "cp mv ln rsync scp install")) {
+    if (name != "rsync" && operands.size() > 1 && words[1].text == "-t")
+      std::swap(operands.front(), operands.back());
     // A new copy under the same name needs no record: the original becomes its substitute.
     for (std::size_t i = 0; i + 1 < operands.size(); ++i) {
       const std::string& target = operands.back();
       const std::string file(base_name(operands[i]));
       if (has_file(target) || base_name(target) != file) forget(target);
       if (has_file(target + "/" + file)) forget(target + "/" + file);
+      if (std::error_code failed; !std::filesystem::is_directory(absolute(target), failed))
+        continue;
+      for (const std::string& copy : copied_configurations(
+               std::filesystem::path(absolute(".")) / environment_.unknowns.shown(operands[i])))
+        if (std::error_code failed; std::filesystem::exists(absolute(target + "/" + copy), failed))
+          forget(target + "/" + copy);
     }
-  } else if (edits || !is_listed(name, kReadingPrograms)) {
+  } else if (edits || !(is_listed(name, kReadingPrograms) || only_reads(words))) {
     // An edit of "$DIR/a.yaml" or of "*.yaml" may change any file that matches.
     if (edits && (!is_known(words.back().text) || is_listed(name, "find xargs"))) {
-      const std::string last = is_listed(name, "find xargs") ? "*" : words.back().text;
+      std::string last = is_listed(name, "find xargs") ? "*" : words.back().text;
+      if (const auto test = std::ranges::find(words, "-name", &Field::text);
+          words.end() - test > 1 && std::ranges::none_of(words, [](const Field& word) {
+            return is_listed(word.text, "-o -or -not !");
+          }))
+        last = test[1].text;
       const std::string shown = environment_.unknowns.shown(last);
       const std::string pattern =
           "*/" + std::string(base_name(

@@ -100,11 +100,11 @@ std::string with_points(std::string name) {
   return name;
 }
 
-/// Returns the local or cached config.json of the checkpoint `name`, which appears in `file`, or
+/// Returns the local or cached config.json of the checkpoint `name`, whose folder is `local`, or
 /// else the shipped model of that name.
-ModelOfName verl_model_named(const std::string& name, const std::string& file,
+ModelOfName verl_model_named(const std::string& name, const std::string& local,
                              const Library& library) {
-  for (const std::string& folder : {cached_checkpoint(name), find_named_path(name, file)})
+  for (const std::string& folder : {cached_checkpoint(name), local})
     if (std::error_code failed;
         !folder.empty() && std::filesystem::exists(folder + "/config.json", failed))
       return {.model = std::filesystem::absolute(folder + "/config.json"), .is_exact = true};
@@ -151,10 +151,16 @@ void VerlReader::read_model(std::string_view keys) {
   // Accept a model path that could be evaluated only partly from the shell script, because its last
   // component is enough to identify the model.
   settings_.unknown.erase(key);
+  if (options_.model.empty() && settings_.files.is_stale(name + "/config.json", config_.file()))
+    config_.refuse(key,
+                   ": the script may change " + name +
+                       "/config.json; give the file as the run reads it with --model FILE",
+                   /*unsupported=*/false, {"--model"});
   // An export reads its own script back with the model given, and without a library.
-  const ModelOfName named = options_.library != nullptr
-                                ? verl_model_named(name, config_.file(), *options_.library)
-                                : ModelOfName{};
+  const ModelOfName named =
+      options_.library != nullptr
+          ? verl_model_named(name, settings_.files.locate(name, config_.file()), *options_.library)
+          : ModelOfName{};
   model_ = options_.model.empty() ? named.model : options_.model;
   if (!named.model.empty() && named.model != model_ &&
       are_other_models(named.model, model_, *options_.library))

@@ -193,6 +193,7 @@ VerlSettings read_verl_script(const std::string& text, const std::string& file,
             ": the script does not read this variable; an override of verl has a dot in its name");
   const shell::Invocation& call = chosen_run(script, file, run);
   const shell::Fields words = with_joined_options(call.words);
+  settings.files = call.files;
   settings.left_out = stray_overrides(script);
   leave_out_variables(settings.left_out, call.environment);
   const std::size_t program = program_index(words);

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "sim/apps/interop/importers/config.h"
+#include "sim/apps/interop/shell/named_files.h"
 #include "sim/base/messages/note.h"
 
 namespace stepcast {
@@ -27,6 +28,7 @@ struct VerlSettings {
   std::vector<Problem> hidden = {};
   std::vector<Note> assumed = {};
   std::vector<Note> left_out = {};
+  NamedFiles files = {};
 
   bool is_log() const { return program.empty(); }
   /// Sets `key` to `value`. If `value` is "null", "None" or empty, removes the setting instead.

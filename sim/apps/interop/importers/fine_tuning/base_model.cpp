@@ -126,9 +126,8 @@ void read_named_model(Config& config, const std::string& key, const std::string&
                       FineTune& tune) {
   if (!tune.options.model.empty()) return read_given_model(config, key, name, tune);
   const std::string file = name.ends_with(".json") ? name : name + "/config.json";
-  const std::string local = name.empty() ? "" : find_named_path(file, config.file());
-  if (std::error_code failed; !local.empty() && (tune.files.changed(file) ||
-                                                 tune.files.changed(fs::absolute(local, failed))))
+  const std::string local = name.empty() ? "" : tune.files.locate(file, config.file());
+  if (tune.files.is_stale(file, config.file()))
     tune.missing.push_back({.message = "the script may change " + local +
                                        "; give the file as the run reads it with --model FILE",
                             .related = {"--model"}});

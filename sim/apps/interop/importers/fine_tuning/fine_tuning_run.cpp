@@ -163,7 +163,7 @@ std::string system_prompt_of(Config& config, FineTune& tune) {
           config.find(config.first_of("system default_system default_system_message")))
     for (const std::string& word : flag->values) text += (text.empty() ? "" : " ") + word;
   if (!text.ends_with(".txt")) return text;
-  const std::string file = find_named_path(text, config.file());
+  const std::string file = tune.files.locate(text, config.file());
   if (file.empty())
     tune.leave_out("the tokens of the system prompt, because " + text + " is not here");
   return file.empty() ? "" : read_text_file(file, kMaxBytes);
@@ -186,11 +186,15 @@ std::optional<DataSet> data_set_of(Config& config, std::vector<std::int64_t> cou
   std::vector<std::string> paths;
   for (const std::string& name : tune.data_files) {
     paths.push_back(is_listed(name, "*.json *.jsonl *.json.gz *.jsonl.gz")
-                        ? find_named_path(name, config.file())
+                        ? tune.files.locate(name, config.file())
                         : "");
     if (paths.back().empty()) return std::nullopt;
   }
   if (paths.empty() || options.mean_length > 0) return std::nullopt;
+  for (const std::string& name : tune.data_files)
+    if (tune.files.is_stale(name, config.file()))
+      tune.leave_out("the script's changes to " + name +
+                     ": the samples are those that the file has now");
   counting.drawn = std::move(counts);
   try {
     return read_data_set(paths, counting);

@@ -79,9 +79,9 @@ void read_finetuning_type(Config& config, FineTune& tune) {
 
 /// Looks up each configured dataset in LLaMA-Factory's dataset_info.json and returns its file path.
 /// The path is "" if the dataset is not a local file or sets num_samples.
-std::vector<std::string> registered_data_files(Config& config) {
+std::vector<std::string> registered_data_files(Config& config, const NamedFiles& named) {
   const std::string folder = config.word("dataset_dir", "data");
-  const std::string path = find_named_path(folder + "/dataset_info.json", config.file());
+  const std::string path = named.locate(folder + "/dataset_info.json", config.file());
   if (path.empty()) return {};
   std::vector<std::string> files;
   try {
@@ -109,7 +109,7 @@ void read_llama_factory_data(Config& config, const std::string& stage, FineTune&
   if (config.on("packing", stage == "pt") && stage != "dpo")
     tune.lengths.batching = Batching::kConcatenated;
   if (config.on("neat_packing")) tune.lengths.batching = Batching::kPacked;
-  tune.data_files = registered_data_files(config);
+  tune.data_files = registered_data_files(config, tune.files);
   tune.held_out = config.number("val_size", 0);
   if (!config.has("max_samples")) return;
   // max_samples applies to each dataset before the evaluation split. So multiply it by the number

@@ -134,7 +134,8 @@ void read_argument_fsdp(Config fsdp, const std::vector<std::string>& words, Fsdp
   plugin.offloads |= fsdp.on(fsdp_key(fsdp, "cpu_offload"), has_word("offload"));
   std::string key = fsdp_key(fsdp, "reshard_after_forward");
   if (tune.has_axolotl_fsdp) {
-    key = fsdp.first_of(fsdp_key(fsdp, "sharding_strategy") + " " + key);
+    if (tune.fsdp_version == 1)
+      key = fsdp.first_of(fsdp_key(fsdp, "sharding_strategy") + " " + key);
     plugin.offloads |= fsdp.on(fsdp_key(fsdp, "offload_params"));
   }
   // Transformers 5 passes FSDP1's strategy in a field that Accelerate 1.13 overrides.
