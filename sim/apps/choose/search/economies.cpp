@@ -71,6 +71,7 @@ bool compute_in_bf16(Scenario& scenario) {
 bool use_8_bit_adam(Scenario& scenario) {
   std::string& optimizer = scenario.training.optimizer;
   if ((optimizer != "adam" && optimizer != "adamw") || !scenario.traits.fsdp2) return false;
+  if (scenario.software.framework == Framework::kMegatron) return false;  // Its FSDP2 has none.
   optimizer = "adam_8bit";
   // The Trainer keeps the moments of a trained embedding in fp32.
   if (scenario.software.framework == Framework::kAccelerate && !scenario.training.adapters)
