@@ -4,6 +4,7 @@
 #include <string>
 
 #include "sim/base/fields/assignment_text.h"
+#include "sim/frameworks/megatron_rules.h"
 #include "sim/model/composition.h"
 #include "sim/model/layer_runs.h"
 #include "sim/model/model_fields.h"
@@ -53,7 +54,12 @@ bool FrameworkCheck::check_common_features(bool under_deepspeed) {
              "drops the FP8 transpose cache only with FSDP; use 3, or remove "
              "training.fp8_transpose_cache");
   }
-  reject_if(training.formats.master_remainders, "training.master_remainders", kNotExported);
+  // Megatron-LM's precision-aware optimizer, which smaller moments need, also stores remainders.
+  const bool has_remainders =
+      framework_ == kMegatronVersion && can_store_remainders(plan_, training) &&
+      (training.formats.has_half_moments() || training.optimizer == "adam_8bit");
+  reject_if(training.formats.master_remainders && !has_remainders, "training.master_remainders",
+            kNotExported);
   reject_if(plan_.experts.fp8_dispatch, "plan.fp8_dispatch", kNotExported);
   if (const StagePlan* const stages = plan_.stages.get()) {
     reject_if(!stages->towers.empty(), "plan.towers", kNotExported);

@@ -136,7 +136,8 @@ class Launchers(unittest.TestCase):
         for count, folder in enumerate((self.folder, self.folder / "sub"), 1):
             (folder / "m").mkdir()
             (folder / "m/config.json").write_text(json.dumps(
-                {"model_type": "llama", "num_hidden_layers": count, "hidden_size": 256, "num_attention_heads": 4}))
+                {"model_type": "llama", "num_hidden_layers": count, "hidden_size": 256, "num_attention_heads": 4,
+                 "intermediate_size": 512, "vocab_size": 1024}))
             (folder / "d.jsonl").write_text('{"text": "a b"}\n' * count)
             (folder / "a.yml").write_text("base_model: m\nsequence_len: 64\ndatasets:\n- path: d.jsonl\n")
         scenario = self.scenario("cd sub; axolotl train a.yml")
