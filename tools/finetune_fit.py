@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs `stepcast fit --constants` on a table of fine-tuning runs (tools/manual/refitting.md)."""
+"""Runs `stepcast fit --constants` on a table of fine-tuning runs (sim/apps/fit/refitting.md)."""
 import argparse
 
 from refit import ROOT, error_table, refit

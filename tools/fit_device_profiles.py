@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs `stepcast fit --kernels` for the device profiles (tools/manual/refitting.md)."""
+"""Runs `stepcast fit --kernels` for the device profiles (sim/apps/fit/refitting.md)."""
 import argparse
 
 from refit import BUILT, ROOT, error_table, refit

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs `stepcast fit --kernels --write` for scans and sparse attention (tools/manual/refitting.md)."""
+"""Runs `stepcast fit --kernels --write` for scans and sparse attention (sim/apps/fit/refitting.md)."""
 import argparse
 import csv
 import tempfile

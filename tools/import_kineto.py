@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """import_kineto TRACE.json[.gz] -o points.json: kernel times of a PyTorch profiler trace as measured points.
 
-This runs `stepcast diagnose TRACE --write-points points.json` (tools/manual/diagnose.md) and has its exit codes.
+This runs `stepcast diagnose TRACE --write-points points.json` (tools/manual/validating-a-run.md)
+and has its exit codes.
 The program is $STEPCAST_PROGRAM, else build/stepcast of this source tree, else the stepcast on the PATH.
 """
 import argparse

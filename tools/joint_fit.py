@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs `stepcast fit --constants` on the published runs in tests/validation (tools/manual/refitting.md)."""
+"""Runs `stepcast fit --constants` on the published runs in tests/validation (sim/apps/fit/refitting.md)."""
 import argparse
 import json
 import pathlib

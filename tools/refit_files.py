@@ -2,7 +2,7 @@
 """Runs a fit that writes whole files, and copies only its fitted values into the files of this checkout.
 
 The shipped files also have values from other fits, assumptions and sources, which the fit's own output lacks.
-tools/manual/refitting.md describes the steps.
+sim/apps/fit/refitting.md describes the steps.
 """
 import argparse
 import json

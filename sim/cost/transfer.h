@@ -35,7 +35,7 @@ struct TransferSigma {
 };
 /// So wide that nine in ten published times of products and attention lie in the 90 % interval,
 /// over all pairs of shipped profiles; of memory-bound kernels as many as with the GPU's own
-/// profile (tools/manual/kernel-accuracy.md). Fused attention is written for a generation: on the
+/// profile (tools/manual/refitting.md). Fused attention is written for a generation: on the
 /// next its fraction of peak halves.
 TransferSigma transfer_sigma(KernelFamily family);
 

@@ -270,7 +270,7 @@ class AdapterCheck {
         if (std::ranges::count(kAdapterTargets, name, &AdapterTarget::name) == 0)
           add("targets", "cannot select \"" + name + "\" in the modules of the part " + part.name +
                              ", which is an unknown name; use those of "
-                             "tools/manual/composed-models.md");
+                             "tools/manual/models.md#composed-models");
   }
 
   std::string valid_names() const {

@@ -20,9 +20,9 @@ constexpr NumberRange kTokenCounts = {.min = 0, .max = 1e15};
 ///
 /// The first value is from Wang et al. 2024: with an auxiliary loss on each microbatch, they
 /// measured a skew of 0.72 for top-6 of 64 experts, where the maximum is 9.7. The other two were
-/// chosen to match published runs (tools/manual/moe.md). The second is higher because models with
-/// many experts are now balanced over whole batches rather than microbatches. The third is higher
-/// because an untrained model routes all tokens similarly.
+/// chosen to match published runs (tools/manual/parallelism.md). The second is higher because
+/// models with many experts are now balanced over whole batches rather than microbatches. The third
+/// is higher because an untrained model routes all tokens similarly.
 constexpr double kSkewOfFewExperts = 0.074, kSkewOfManyExperts = 0.7, kSkewOfRandomWeights = 0.8;
 constexpr std::int64_t kMaxOfFewExperts = 16;
 constexpr std::int64_t kSampledLayers = 8;

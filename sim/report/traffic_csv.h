@@ -1,4 +1,4 @@
-// Formats the files of `predict --links` and `--flows` (tools/manual/network-traffic.md).
+// Formats the files of `predict --links` and `--flows` (tools/manual/choosing-a-network.md).
 #pragma once
 
 #include <string>

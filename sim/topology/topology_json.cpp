@@ -373,7 +373,7 @@ constexpr FieldRow<Topology> kTopologyFields[] = {
            "this cluster"),
     layout("rented_in", "GPUs are billed in multiples of this, such as a tray of 4")
         .by_default("1"),
-    layout("server", "The [part](network-parts.md) that one node is, which gives its price"),
+    layout("server", "The [part](#network-parts) that one node is, which gives its price"),
     layout("node_purchase_price", "Price of one node with its share of the network, in USD"),
     layout("server_purchase_price",
            "Price of one node without the network, in USD, to [compare "

@@ -1,4 +1,4 @@
-// Scenario in, programs and result out, compared exactly (tools/manual/contributing.md).
+// Scenario in, programs and result out, compared exactly (tools/contributing.md).
 #include <gtest/gtest.h>
 
 #include <cstdlib>
@@ -19,7 +19,7 @@ void expect_golden(const std::vector<std::string>& command, const std::string& f
   if (std::getenv("STEPCAST_UPDATE_GOLDEN") != nullptr)
     return write_text_file_atomically(kFolder + file, run.out);
   EXPECT_EQ(run.out, read_text_file(kFolder + file, 1 << 24))
-      << "If the change is meant: STEPCAST_UPDATE_GOLDEN=1 (tools/manual/contributing.md)";
+      << "If the change is meant: STEPCAST_UPDATE_GOLDEN=1 (tools/contributing.md)";
 }
 
 TEST(Golden, ProgramOfTheFirstStage) {

@@ -19,8 +19,7 @@ namespace {
 
 const Library kShipped{STEPCAST_SOURCE_DIR};
 constexpr std::int64_t kShortestSide = 64;  // below, rates are those of other kernels
-constexpr std::int64_t kJudgedFrom =
-    512;  // m, n and k, as tools/manual/kernel-accuracy.md judges them
+constexpr std::int64_t kJudgedFrom = 512;   // m, n and k, as tools/manual/refitting.md judges them
 
 // The median errors of the shipped models on the shapes that their fit held out. Both fits hold out
 // two shapes in five, but not the same ones.

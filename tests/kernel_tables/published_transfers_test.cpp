@@ -1,5 +1,5 @@
 // How far kernels of a GPU are off when they are told from the profile of another, against
-// published timings: the tables of tools/manual/kernel-accuracy.md.
+// published timings: the tables of tools/manual/refitting.md.
 //
 //   STEPCAST_KERNEL_TABLES=FOLDER build/tests/check_kernel_tables
 #include <gtest/gtest.h>

@@ -1,4 +1,4 @@
-"""The documents against the program and the source tree; tools/manual/contributing.md has the conventions.
+"""The documents against the program and the source tree; tools/contributing.md has the conventions.
 
 STEPCAST_BINARY is the program under test. STEPCAST_UPDATE_GOLDEN=1 rewrites the generated pages and example output.
 """
@@ -24,11 +24,12 @@ LINK = re.compile(r"\]\((?!https?:)([^)#]*)#?([^)]*)\)")
 GENERATED = re.compile(r"^<!-- .*?^<!-- end.*?-->$", re.M | re.S)
 # Recommendations state the age of prices, so the examples always run on this day.
 TODAY = "2026-12-29"
-PAGES = [ROOT / "README.md", *sorted(MANUAL.glob("*.md"))]
+DEVELOPER_PAGES = [ROOT / "sim/architecture.md", ROOT / "sim/apps/fit/refitting.md", ROOT / "tools/contributing.md"]
+PAGES = [ROOT / "README.md", *sorted(MANUAL.glob("*.md")), *DEVELOPER_PAGES]
 DOCUMENTS = [ROOT / "README.md", *sorted(file for folder in FOLDERS for file in (ROOT / folder).rglob("*.md"))]
 # These are the terms that readers search the index for.
 TERMS = ("MoE", "MFU", "activation checkpointing", "gradient accumulation", "straggler", "GQA", "distillation", "FSDP",
-         "ZeRO", "ECMP", "GEMM", "hybrid", "AMD")
+         "ZeRO", "ECMP", "GEMM", "hybrid", "AMD", "failures", "energy", "placement", "stepcast jobs")
 
 
 @functools.cache
@@ -229,13 +230,16 @@ class Manual(unittest.TestCase):
 
     def test_index_leads_to_every_page_and_term(self):
         rows = re.findall(r"^\| \[\w.*?\]\((.*?)\) \|(.*)", (MANUAL / "README.md").read_text(), re.M)
-        self.assertCountEqual([page for page, _ in rows], [page.name for page in PAGES if page.name != "README.md"])
+        self.assertCountEqual(["README.md", *(page for page, _ in rows)], [page.name for page in MANUAL.glob("*.md")])
         for term in TERMS:
             pages = [page for page, topics in rows if term.lower() in topics.lower()]
             self.assertTrue(any(term.lower() in (MANUAL / page).read_text().lower() for page in pages), term)
 
     def test_the_page_on_releases_has_this_version(self) -> None:
-        self.assertIn(f"describes version {stepcast('--version').split()[1]}.", (MANUAL / "stability.md").read_text())
+        self.assertIn(f"describes version {stepcast('--version').split()[1]}.", (MANUAL / "install.md").read_text())
+
+    def test_manual_has_at_most_forty_pages(self) -> None:
+        self.assertLessEqual(len(list(MANUAL.glob("*.md"))), 40)
 
     def test_readme_is_short(self):
         # Generated output does not count, since the program decides its length.
@@ -255,7 +259,7 @@ class Manual(unittest.TestCase):
         declarations = "".join(file.read_text() for pattern in ("", "kernels/", "sim/**/")
                                for file in ROOT.glob(pattern + "CMakeLists.txt"))
         modules = re.findall(r"^ *stepcast_module\((\w+/[\w/]+)", declarations, re.M)
-        page = (MANUAL / "architecture.md").read_text()
+        page = (ROOT / "sim/architecture.md").read_text()
         self.assertTrue(modules)
         self.assertEqual([module for module in modules if f"`{module}/`" not in page], [])
 

@@ -1,4 +1,4 @@
-"""Runs the commands of tools/manual/refitting.md as they are written there, in the scratch copy that they set up.
+"""Runs the commands of sim/apps/fit/refitting.md as they are written there, in the scratch copy that they set up.
 
 Most tests plant a wrong value, and expect the fit to published measurements to restore the shipped one.
 """
@@ -13,14 +13,16 @@ import unittest
 from typing import Any, Callable
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
+PROCEDURE = "sim/apps/fit/refitting.md"
 PAGE = "tools/manual/refitting.md"
-BLOCKS = re.findall(r"^```sh norun\n# (Setup|Step \d)\n(.*?)^```$", (ROOT / PAGE).read_text(), re.M | re.S)
+BLOCKS = re.findall(r"^```sh norun\n# (Setup|Step \d)\n(.*?)^```$", (ROOT / PROCEDURE).read_text(), re.M | re.S)
 WRITTEN = ("topologies", "scenarios", "sim/evidence/data", "sim/apps/rl/rl/data", "tools/manual")
 RUNS = "tests/validation/runs"
 
 
 def commands(title: str) -> str:
-    return "".join(body for name, body in BLOCKS if name == title) or f"echo {PAGE} has no {title} >&2; false\n"
+    script = "".join(body for name, body in BLOCKS if name == title)
+    return script or f"echo {PROCEDURE} lacks {title} >&2; false\n"
 
 
 def contents(root: pathlib.Path) -> dict[str, bytes]:

@@ -19,7 +19,7 @@ TEST(EvidenceTable, IsCurrent) {
   for (const std::string file : {"runs.tsv", "scales.json"})
     EXPECT_TRUE(read_text_file(folder.path(file), 1 << 24) ==
                 read_text_file(STEPCAST_SOURCE_DIR "/sim/evidence/data/" + file, 1 << 24))
-        << file << " is stale; compile the evidence again (tools/manual/refitting.md#evidence)";
+        << file << " is stale; compile the evidence again (sim/apps/fit/refitting.md#evidence)";
 }
 
 }  // namespace

@@ -33,8 +33,8 @@ struct Study {
 
 /// Returns whether the file describes a parameter sweep, that is, has the key "vary".
 bool is_study(const std::string& path);
-/// Loads a parameter sweep; tools/manual/studies.md has the fields. Throws Error listing every
-/// problem.
+/// Loads a parameter sweep; tools/manual/choosing-a-plan.md has the fields. Throws Error listing
+/// every problem.
 Study load_study(const std::string& path);
 
 /// One machine's share of a parameter sweep: the configurations whose number modulo `count` is

@@ -19,7 +19,7 @@ namespace stepcast {
 inline constexpr std::string_view kGpuCountCode = "gpu_count";
 
 /// Appends to `notes` the warning that the prediction ignores the setting that `what` describes.
-/// The scenario stores it. `cause` is the code of the cause (tools/manual/causes.md) that the
+/// The scenario stores it. `cause` is the code of the cause (tools/manual/evidence.md) that the
 /// setting is known to produce, or empty.
 inline void leave_out(std::vector<Note>& notes, const std::string& what,
                       const std::string& cause = "") {

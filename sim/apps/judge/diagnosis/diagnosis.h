@@ -1,5 +1,6 @@
 // Explains a real training step from its profiler traces: where the time goes, how that differs
-// from the prediction, and what each cause costs. tools/manual/diagnose.md describes the method.
+// from the prediction, and what each cause costs. tools/manual/validating-a-run.md describes the
+// method.
 #pragma once
 
 #include <optional>

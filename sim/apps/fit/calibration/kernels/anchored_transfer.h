@@ -21,7 +21,7 @@ DeviceProfile transfer_anchored(const DeviceProfile& profile, const Device& from
 DeviceProfile with_gemm_times(DeviceProfile base, const Device& device,
                               const std::vector<MeasuredKernel>& gemms, Condition timed_in);
 
-/// As transfer_sigma(), of products refitted to ten anchors (tools/manual/kernel-accuracy.md).
+/// As transfer_sigma(), of products refitted to ten anchors (tools/manual/refitting.md).
 inline constexpr double kRefittedSigma = 0.11;
 
 }  // namespace stepcast

@@ -1,4 +1,4 @@
-// Ranks the causes for which a measured run differs from its prediction. tools/manual/causes.md
+// Ranks the causes for which a measured run differs from its prediction. tools/manual/evidence.md
 // describes the method.
 #pragma once
 

@@ -1,4 +1,4 @@
-// Finds lasting changes of a run's step time. tools/manual/run-history.md describes the method.
+// Finds lasting changes of a run's step time. tools/manual/evidence.md describes the method.
 #pragma once
 
 #include <optional>
