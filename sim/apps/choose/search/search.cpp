@@ -58,7 +58,7 @@ void require_plain_sums(const Scenario& scenario) {
     throw Error(ErrorKind::kUnsupported,
                 {{.file = scenario.file,
                   .path = other,
-                  .message = " is not supported by search; remove it, search, then add it back "
+                  .message = "is not supported by search; remove it, search, then add it back "
                              "and predict the resulting plan"}});
 }
 
