@@ -212,7 +212,8 @@ class MegatronCheck : public FrameworkCheck {
               "needs the distributed optimizer for 16-bit moments; use 1");
     reject_if(training_.optimizer == "adam_8bit" &&
                   (plan_.zero_stage == 0 || megatron_uses_fsdp2(scenario_, plan_)),
-              "plan.zero_stage", "needs the distributed optimizer for 8-bit moments; use 1");
+              "training.optimizer",
+              "has 8-bit moments only with the distributed optimizer; use zero_stage 1, or adam");
     reject_if(plan_.zero_stage == 0 && formats.low_precision_gather, "plan.zero_stage",
               "needs the distributed optimizer for weights in FP8 or FP4; use 1");
     reject_if(

@@ -117,6 +117,8 @@ class Launchers(unittest.TestCase):
     def test_a_file_that_may_have_changed_is_unknown(self) -> None:
         for edit in ("sed -i s/1/3/ ds.json", "sed -i s/1/3/ *.json", "perl -pi -e s/1/3/ $ROOT/ds.json",
                      "cp sub/*.json .", "cp -r sub/. .", "cp -t . sub/ds.json", "rsync -a sub/ .",
+                     "cp -rt . sub/ds.json", "cp $X/*.json .", "aws s3 cp s3://a/ds.json .",
+                     "python make.py --out ds.json --data s3://a",
                      "find . -name '*.json' -exec sed -i 1d {} +",
                      "cp sub/ds.json .", "mv new ds.json", "python make.py --out=ds.json", "echo x >> ds.json",
                      "python -c \"open('ds.json', 'w')\"", f"[ -f x ] && {STAGE_3} > ds.json", "make > $PWD/ds.json"):
@@ -127,6 +129,14 @@ class Launchers(unittest.TestCase):
         self.scenario("sed -i s/1/3/ ds.json" + ZERO + "ds.json", "--with sub/ds.json")
         self.assert_says("sed -i 1d hosts; deepspeed -H hosts" + TRAINER, 2, "sed in line 1 may change it")
         self.assert_says("sed -i 1d factory.yaml; lmf train factory.yaml", 2, "sed in line 1 may change it")
+
+    def test_a_copied_folder_replaces_the_files_in_its_namesake(self) -> None:
+        for folder in ("conf", "sub/conf"):
+            (self.folder / folder).mkdir()
+            (self.folder / folder / "ds.json").write_text((self.folder / "ds.json").read_text())
+        for copy in ("cp -r sub/conf/ .", "cp -r sub/* ."):
+            self.assert_says(copy + ZERO + "conf/ds.json", 2, "cp in line 1 may change it")
+        self.scenario("cp -r sub/ conf/" + ZERO + "conf/ds.json")
 
     def test_a_file_that_is_only_read_stays_known(self) -> None:
         self.scenario("python -m json.tool ds.json; git add ds.json; tar czf a.tgz ds.json; aws s3 cp ds.json s3://a\n"
@@ -159,7 +169,7 @@ class Launchers(unittest.TestCase):
 
     def test_only_torchrun_reads_its_variables(self) -> None:
         for start, gpus in (("deepspeed --num_nodes 1 --num_gpus 4", 4), ("mpirun -np 4 python", 4), ("", 16),
-                            ("srun --mpi=pmix torchrun --nproc_per_node 4", 8), ("--nnodes 3", 24)):
+                            ("srun --mpi=pmix torchrun --nproc_per_node 4", 8), ("--nnodes 3", 24), ("-t 3", 16)):
             line = f"import megatron-lm --topology dgx-h100 -o - -- {start}{MEGATRON}"
             run = subprocess.run([PROGRAM, *line.split()], capture_output=True, text=True,
                                  env={**os.environ, "PET_NNODES": "2", "PET_NPROC_PER_NODE": "8"})

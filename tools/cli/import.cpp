@@ -110,7 +110,7 @@ std::vector<std::string> with_launcher_environment(std::vector<std::string> word
       options = std::ssize(call.words);
   }
   // Words that begin with the program are those of a command from which torchrun was removed.
-  if (!call.words.empty() &&
+  if (!call.words.empty() && !is_listed(words[0], "-m -r* -t*") &&
       shell::read_launcher(call, call.words.size(), {}).kind != shell::LauncherKind::kTorchrun)
     return words;
   for (const auto& [variable, option] :

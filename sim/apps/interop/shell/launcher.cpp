@@ -172,7 +172,8 @@ class LauncherReader {
   bool names_no_program(std::size_t at) const {
     return at > 0 && launch_.kind == Kind::kNone &&
            is_listed(call_.words[at].text, "deepspeed accelerate") &&
-           is_listed(call_.words[at - 1].text, "-n --name -J --job-name --with --extra");
+           is_listed(call_.words[at - 1].text, "-n --name -J --job-name --with --extra") &&
+           (at < 2 || call_.words[at - 2].text != "sudo");
   }
 
   /// Forgets the earlier words, which belong to an outer command such as srun.

@@ -33,22 +33,32 @@ bool only_reads(const Fields& words) {
                               "tar -zc*", "zip *", "srun cat *", "sudo cat *"})
     if (matches_pattern(line, pattern)) return true;
   return (words.size() == 4 && words[2].text == "json.tool") ||
-         is_listed(words.back().text, "s3://* gs://* hdfs://*");
+         (is_listed(base_name(words[0].text), "aws gsutil gcloud hdfs hadoop s3cmd s5cmd") &&
+          is_listed(words.back().text, "s3://* gs://* hdfs://*"));
 }
 
-/// Returns the paths, below the target folder, of the configurations that a copy of `source`
-/// creates. `source` is a folder or has wildcards. Subfolders are not searched.
-std::set<std::string> copied_configurations(const std::filesystem::path& source) {
+/// Adds the configurations below the folder `target` that a copy of `source` replaces. `source` may
+/// end in wildcards. If its folder does not exist here, it may hold any file that matches them.
+void add_replaced_configurations(const std::filesystem::path& source,
+                                 const std::filesystem::path& target, Budget& budget,
+                                 std::set<std::string>& paths) {
   const std::string name = source.filename();
-  const bool is_glob = name.find_first_of("*?") != std::string::npos;
-  std::set<std::string> paths;
-  std::error_code failed;
-  for (std::filesystem::directory_iterator at(is_glob ? source.parent_path() : source, failed), end;
-       !failed && at != end; at.increment(failed))
-    if (const std::string file = at->path().filename();
-        is_listed(file, "*.json *.yaml *.yml") && (!is_glob || matches_pattern(file, name)))
-      paths.insert(is_glob ? file : name + "/" + file);
-  return paths;
+  const std::filesystem::path folder = source.parent_path();
+  std::error_code failed, ignored;
+  const bool is_unknown =
+      name.find_first_of("*?") != std::string::npos && !std::filesystem::exists(folder, ignored);
+  for (std::filesystem::directory_iterator at(target, failed), end; !failed && at != end;
+       at.increment(failed)) {
+    const std::string file = at->path().filename();
+    if (!is_one_of(name, {"", "."}) && !matches_pattern(file, name)) continue;
+    if (is_listed(file, "*.json *.yaml *.yml")) {
+      if (is_unknown || std::filesystem::exists(folder / file, ignored)) paths.insert(at->path());
+    } else if (at->is_directory(ignored) && !at->is_symlink(ignored) &&
+               std::filesystem::is_directory(folder / file, ignored)) {
+      budget.spend(Budget::kEntry);
+      add_replaced_configurations(folder / file / "", at->path(), budget, paths);
+    }
+  }
 }
 
 /// Returns `path` with `*` in place of each unknown part.
@@ -101,7 +111,11 @@ void Interpreter::change_files(const Fields& words, const std::string& program) 
     for (const std::string& path : operands)
       if (has_file(path)) write_file(path, "", false);
   } else if (is_listed(name, "cp mv ln rsync scp install")) {
-    if (name != "rsync" && operands.size() > 1 && words[1].text == "-t")
+    if (name != "rsync" && operands.size() > 1 &&
+        is_listed(
+            std::prev(std::ranges::find(words.begin() + 1, words.end(), operands[0], &Field::text))
+                ->text,
+            "-t -rt -ft -at -st"))
       std::swap(operands.front(), operands.back());
     // A new copy under the same name needs no record: the original becomes its substitute.
     for (std::size_t i = 0; i + 1 < operands.size(); ++i) {
@@ -109,12 +123,13 @@ void Interpreter::change_files(const Fields& words, const std::string& program) 
       const std::string file(base_name(operands[i]));
       if (has_file(target) || base_name(target) != file) forget(target);
       if (has_file(target + "/" + file)) forget(target + "/" + file);
-      if (std::error_code failed; !std::filesystem::is_directory(absolute(target), failed))
-        continue;
-      for (const std::string& copy : copied_configurations(
-               std::filesystem::path(absolute(".")) / environment_.unknowns.shown(operands[i])))
-        if (std::error_code failed; std::filesystem::exists(absolute(target + "/" + copy), failed))
-          forget(target + "/" + copy);
+      std::string source = environment_.unknowns.shown(operands[i]);
+      // Only rsync copies the contents of a folder that ends with a slash.
+      if (name != "rsync" && source.ends_with('/')) source.pop_back();
+      std::set<std::string> replaced;
+      add_replaced_configurations(std::filesystem::path(absolute(".")) / source, absolute(target),
+                                  budget_, replaced);
+      std::ranges::for_each(replaced, forget);
     }
   } else if (edits || !(is_listed(name, kReadingPrograms) || only_reads(words))) {
     // An edit of "$DIR/a.yaml" or of "*.yaml" may change any file that matches.
@@ -122,7 +137,7 @@ void Interpreter::change_files(const Fields& words, const std::string& program) 
       std::string last = is_listed(name, "find xargs") ? "*" : words.back().text;
       if (const auto test = std::ranges::find(words, "-name", &Field::text);
           words.end() - test > 1 && std::ranges::none_of(words, [](const Field& word) {
-            return is_listed(word.text, "-o -or -not !");
+            return is_listed(word.text, "-o -or -not ! -prune") || word.text.starts_with("{}/");
           }))
         last = test[1].text;
       const std::string shown = environment_.unknowns.shown(last);
@@ -140,6 +155,10 @@ void Interpreter::change_files(const Fields& words, const std::string& program) 
       const bool is_config = is_listed(path, "*.json *.yaml *.yml");
       if (is_config || (edits ? has_file(path) : environment_.find(file_variable(path)) != nullptr))
         forget(path);
+      // A download keeps the name of its file.
+      if (const std::string file(base_name(path));
+          is_config && is_listed(path, "*://*") && has_file(file))
+        forget(file);
     }
   }
 }
