@@ -166,7 +166,8 @@ std::vector<double> simulate_chunks(const ClusterPlatform& platform, const Netwo
 
 MessageNetwork::Observer chunk_progress(std::uint64_t total, std::function<void(double)> progress) {
   if (!progress) return {};
-  return [total, progress, seen = std::make_shared<std::uint64_t>()](const SentChunk&) {
+  return [total, progress = std::move(progress),
+          seen = std::make_shared<std::uint64_t>()](const SentChunk&) {
     if (++*seen % 1024 == 0)
       progress(std::min(1.0, static_cast<double>(*seen) / static_cast<double>(total)));
   };
