@@ -182,8 +182,8 @@ void StackReader::apply(Fields& fields, bool whole, Stack& stack) {
   }
   // Custom traits add uncertainty to the step time, unless they affect only memory. The comparison
   // therefore ignores the foreach optimizer's temporary tensors, the dtype of the loss's saved
-  // probabilities and the sizes of DeepSpeed's buffers. It also ignores the default of
-  // training.fp8_transpose_cache, because setting that field adds no uncertainty either.
+  // probabilities and the sizes of DeepSpeed's buffers. Another default of
+  // training.fp8_transpose_cache is named, but adds no uncertainty, since that field adds none.
   Traits timed = stack.traits;
   for (const auto size :
        {&Traits::reduce_bucket_size, &Traits::sub_group_size, &Traits::max_live_parameters})
@@ -191,6 +191,8 @@ void StackReader::apply(Fields& fields, bool whole, Stack& stack) {
   timed.max_reuse_distance = chosen.traits.max_reuse_distance;
   timed.foreach_optimizer = chosen.traits.foreach_optimizer;
   timed.fp32_probabilities = chosen.traits.fp32_probabilities;
+  if (timed.frozen_transpose_cache != chosen.traits.frozen_transpose_cache)
+    note_change(stack, "another FP8 transpose cache than its fit", 0);
   timed.frozen_transpose_cache = chosen.traits.frozen_transpose_cache;
   if (timed != chosen.traits || !same_figures(stack.profile, chosen.profile))
     note_change(stack, "custom traits or costs", kOwnFiguresSigma);
