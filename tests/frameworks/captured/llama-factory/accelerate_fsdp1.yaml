@@ -2,4 +2,5 @@ distributed_type: FSDP
 num_processes: 2
 mixed_precision: bf16
 fsdp_config:
+  fsdp_auto_wrap_policy: TRANSFORMER_BASED_WRAP
   fsdp_version: 1
