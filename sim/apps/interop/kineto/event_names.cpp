@@ -105,7 +105,13 @@ bool names_data_loading(std::string_view name) {
   // The file's name counts only for an iterator, whose methods all have the same names.
   if (const std::size_t function = name.rfind("): "); function != std::string_view::npos)
     name.remove_prefix(is_listed(name, "*__next__ *__iter__") ? name.rfind('/') + 1 : function);
-  EventWords words = words_of_event(name);
+  // What follows a bracket, as in "load_batch(train)", is no part of the verb's object.
+  std::string text;
+  for (const char letter : name) {
+    if (std::string_view("([<").find(letter) != std::string_view::npos) text += " 0";
+    text += letter;
+  }
+  EventWords words = words_of_event(text);
   if (has_any_of(words, "dataload* dataiter* datafetch* batchgenerator")) return true;
   // The batch must be the verb's whole object, as in get_batch_from_queue but not get_batch_size.
   for (std::string& word : words)
