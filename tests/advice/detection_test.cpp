@@ -112,7 +112,11 @@ TEST(Detection, AModelThatReadsValuesIsPromisedNoGainFromCompilation) {
 }
 
 TEST(Detection, BlocksWithBatchNormGetNoPatchThatRecomputesThem) {
-  const Edit edit = found("checkpointing", "images-none", [](RankRecord&) {}).value().edit;
+  EXPECT_FALSE(found("checkpointing", "decoder-host_reads", [](RankRecord&) {})
+                   .value()
+                   .edit.changes.empty());
+  const Plant batch_norm = replacing("aten.native_layer_norm", "aten.native_batch_norm");
+  const Edit edit = found("checkpointing", "decoder-host_reads", batch_norm).value().edit;
   EXPECT_TRUE(edit.changes.empty());
   EXPECT_EQ(edit.numerics, Numerics::kModel);
 }
