@@ -157,7 +157,7 @@ void Interpreter::change_files(const Fields& words, const std::string& program) 
         forget(path);
       // A download keeps the name of its file.
       if (const std::string file(base_name(path));
-          is_config && is_listed(path, "*://*") && has_file(file))
+          is_config && path.find("://") != std::string::npos && has_file(file))
         forget(file);
     }
   }
