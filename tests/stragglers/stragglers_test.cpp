@@ -168,6 +168,27 @@ TEST(Jitter, HasTheFidelityOfThePrediction) {
   EXPECT_NEAR(steps.drawn.front() / report.step_time, 1, 1e-9);
 }
 
+TEST(Jitter, TheMedianSampleHasTheMedianHashSeedOfMessages) {
+  const std::vector<std::string> changes = {
+      "num_gpus=16",
+      R"(plan={"dp": 16, "zero_stage": 1})",
+      "model.num_layers=1",
+      "model.vocab_size=8192",
+      "training.global_batch_size=16",
+      "training.seq_len=1024",
+      R"(topology.fabric={"kind": "fat_tree", "nodes_per_leaf": 1, "oversubscription": 2,
+                          "routing": "hashed"})"};
+  SlowCluster cluster{
+      load_changed_scenario("llama3-8b-128xh100-hsdp", {STEPCAST_SOURCE_DIR}, changes), {}};
+  cluster.options.fidelity = Fidelity::kMessage;
+  Report report = predict(cluster.scenario, cluster.options).report;
+  // Without delays, the samples differ only in their seeds, whose median is the prediction.
+  const UnevenSteps steps =
+      uneven_steps(cluster.scenario, cluster, report, {{}, Jitter{.draws = 3}});
+  EXPECT_NEAR(steps.drawn[1] / report.step_time, 1, 1e-9);
+  EXPECT_LT(steps.drawn.front(), steps.drawn.back());
+}
+
 TEST(Jitter, IsReadStrictly) {
   for (const char* text : {"", "kernels", "kernels=x", "kernels=90%", "links=-1%", "hosts=2",
                            "gpus=1%", "kernels=1%,"})

@@ -9,6 +9,7 @@
 #include "sim/apps/choose/stragglers/slow_part.h"
 #include "sim/base/numerics/random_draws.h"
 #include "sim/engine/job_run.h"
+#include "sim/network/message/chunk_plan.h"
 #include "sim/predict/ecmp.h"
 #include "sim/program/step_kinds.h"
 #include "sim/topology/site_nodes.h"
@@ -58,6 +59,7 @@ class StepTimes {
   /// simulated once and weighted by how often it occurs.
   Seconds of(const Scenario& scenario, SimulateOptions options) const {
     options.fidelity = fidelity_;
+    options.hash_seed = static_cast<std::uint32_t>(scenario.topology.route_draw);
     const Fabric fabric = build_fabric(scenario);
     const SimulateOptions with = with_sharing(options, scenario.topology, num_ranks(scenario));
     Seconds sum(0);
@@ -65,6 +67,17 @@ class StepTimes {
       sum += step_time_by_joint_maps(kind.job, fabric, costs_by_device(models_, kind.job), with) *
              kind.times;
     return sum / steps_;
+  }
+
+  /// Returns the number of ECMP seeds whose median simulate_draws() reports.
+  int num_seeds(const Scenario& scenario) const {
+    const Fabric fabric = build_fabric(scenario);
+    if (fidelity_ != Fidelity::kMessage || !(fabric.has_hashed_cables() || fabric.hashes()))
+      return fabric.num_route_draws();
+    SimulateOptions options = with_sharing({}, scenario.topology, num_ranks(scenario));
+    options.fidelity = fidelity_;
+    const Job& job = kinds_.front().job;
+    return num_message_seeds(simulate(job, fabric, costs_by_device(models_, job), options).flows);
   }
 
  private:
@@ -84,7 +97,7 @@ class StepTimes {
 std::vector<std::uint64_t> seeds_of_samples(Scenario scenario, const StepTimes& times,
                                             const Jitter& jitter) {
   std::vector<std::uint64_t> seeds(static_cast<std::size_t>(jitter.draws));
-  const int count = build_fabric(scenario).num_route_draws();
+  const int count = times.num_seeds(scenario);
   if (count == 1) return seeds;
   SimulateOptions steady;
   steady.slowdown = jitter.slowdown;
