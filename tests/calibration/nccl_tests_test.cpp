@@ -156,6 +156,16 @@ TEST(NcclTestsText, AnUnknownProgramIsReportedWithItsLine) {
   EXPECT_EQ(parse(text, "run.log", {.op = CollectiveKind::kReduce}).op, CollectiveKind::kReduce);
 }
 
+TEST(NcclTestsText, AFolderOrJobIsNoProgram) {
+  const std::string header = kHeader;
+  const std::string table = header.substr(header.find("# nThread")) +
+                            "64 16 float sum -1 14.1 0.00 0.01 0 14.0 0.00 0.01 0\n";
+  for (const char* const lines :
+       {"srun /opt/nccl_perf/all_gather_perf\n", "JOB=nccl_perf\nall_gather_perf\n",
+        "all_gather_perf\nNCCL_TOPO_FILE=/opt/high_performance/topo.xml\n"})
+    EXPECT_EQ(parse(lines + table).op, CollectiveKind::kAllGather) << lines;
+}
+
 TEST(NcclTestsJson, AnUnknownProgramIsReportedByPath) {
   const std::string message = refused(R"({"args": ["mpirun", "./scatter_perf"],
     "devices": [{"pid": 5, "hostname": "a"}],

@@ -9,6 +9,7 @@
 #include "sim/apps/fit/calibration/nccl_tests_runs.h"
 #include "sim/base/file_io.h"
 #include "sim/base/text_encoding.h"
+#include "sim/base/words.h"
 
 namespace stepcast {
 namespace {
@@ -29,11 +30,13 @@ constexpr std::array<std::pair<std::string_view, CollectiveKind>, 7> kPrograms{{
 
 bool is_letter(char c) { return (c | 0x20) >= 'a' && (c | 0x20) <= 'z'; }
 
-/// Returns `text` in lower case, without underscores and hyphens.
-std::string folded(std::string_view text) {
-  std::string result = lower_case(text);
-  std::erase_if(result, [](char c) { return c == '_' || c == '-'; });
-  return result;
+/// Returns the operation that `word` names, ignoring case, underscores and hyphens.
+std::optional<CollectiveKind> op_of_word(std::string_view word) {
+  std::string name = lower_case(word);
+  std::erase_if(name, [](char c) { return c == '_' || c == '-'; });
+  for (const auto& [known, op] : kPrograms)
+    if (name == known) return op;
+  return std::nullopt;
 }
 
 /// Returns the length of the prefix of `text` that spells `name`, ignoring underscores and hyphens
@@ -187,9 +190,11 @@ std::optional<NamedProgram> program_in(std::string_view line) {
     while (begin > 0 && (is_letter(line[begin - 1]) || line[begin - 1] == '_')) --begin;
     const std::string_view stem = line.substr(begin, at - begin);
     if (stem.empty() || line.substr(at + 5).starts_with('.')) continue;
-    const auto* const known = std::ranges::find(
-        kPrograms, folded(stem), &std::pair<std::string_view, CollectiveKind>::first);
-    const auto op = known == kPrograms.end() ? std::nullopt : std::optional(known->second);
+    const std::optional<CollectiveKind> op = op_of_word(stem);
+    // A folder or a job may be called "nccl_perf" or "high_performance", which is no executable.
+    if (!op && !is_one_of(stem, {"alltoallv", "gather", "hypercube", "scatter"}) &&
+        line.find("test starting") == std::string_view::npos)
+      continue;
     if (program && program->name != std::string(stem) + "_perf") return std::nullopt;
     program = NamedProgram{.name = std::string(stem) + "_perf", .op = op};
   }
@@ -207,11 +212,10 @@ std::optional<NamedProgram> title_in(std::string_view line) {
     line.remove_prefix(std::min(word.size() + 1, line.size()));
     if (std::ranges::none_of(word, is_letter)) continue;
     ++words;
-    const auto* const known = std::ranges::find(
-        kPrograms, folded(word), &std::pair<std::string_view, CollectiveKind>::first);
-    if (known == kPrograms.end()) continue;
-    if (title && title->op != known->second) return std::nullopt;
-    title = NamedProgram{.name = std::string(word), .op = known->second, .is_title = true};
+    const std::optional<CollectiveKind> op = op_of_word(word);
+    if (!op) continue;
+    if (title && title->op != op) return std::nullopt;
+    title = NamedProgram{.name = std::string(word), .op = op, .is_title = true};
   }
   // "reduce" and "broadcast" also occur in ordinary sentences, so accept them as a heading only if
   // they are the only word on the line.
