@@ -77,6 +77,9 @@ TEST(StepNotes, NumbersFollowTheirPhrases) {
   EXPECT_EQ(with_notes("24 heads of 128, wider than the hidden size").head_dim, 128);
   EXPECT_EQ(with_notes("CE fusion; dense_layers=1; 8 GPUs").dense_layers, 1);
   EXPECT_EQ(with_notes("fp32 accumulation; ddp bucket 25 MB; async").ddp_bucket_mb, 25);
+  EXPECT_EQ(with_notes("dense_layers=0").dense_layers, 0);
+  EXPECT_EQ(with_notes("limited to 8 GPUs; limited to 1,000 W").power_limit_watts, 1000);
+  EXPECT_FALSE(with_notes("limited to 8, WandB on; limited to 8").power_limit_watts);
   EXPECT_EQ(with_notes("NeMo 26.04.01; dropless").release, "26.04");
   EXPECT_TRUE(with_notes("heads of state; ddp bucket large; NeMo 3").from_notes.empty());
 }

@@ -1,5 +1,6 @@
 #include "sim/apps/fit/validation/tables/step_notes.h"
 
+#include <algorithm>
 #include <map>
 
 #include "sim/apps/fit/validation/tables/data_tables.h"
@@ -69,14 +70,16 @@ void fill_cells_from_notes(StepRow& row) {
     set(kHeadDimMark, "head_dim", row.head_dim, *size);
   if (const auto size = noted_bucket_mb(row.notes); size && !row.ddp_bucket_mb)
     set(kBucketMark, "ddp_bucket_mb", row.ddp_bucket_mb, *size);
-  if (const auto layers = count_after_phrase(row.notes, kDenseLayersMark))
-    set(kDenseLayersMark, "dense_layers", row.dense_layers, *layers);
-  for (std::string_view rest = row.notes; !rest.empty() && !row.power_limit_watts;
-       rest = text_after_phrase(rest, kPowerLimitMark).value_or(""))
-    if (const auto watts = count_after_phrase(rest, kPowerLimitMark);
-        watts && text_after_phrase(rest, kPowerLimitMark)
-                     ->starts_with(std::to_string(*watts) + std::string(kWattsMark)))
+  if (const auto layers = count_after_phrase(row.notes, kDenseLayersMark);
+      layers || says(std::string(kDenseLayersMark) + "0"))
+    set(kDenseLayersMark, "dense_layers", row.dense_layers, layers.value_or(0));
+  for (std::string_view rest = row.notes; !rest.empty() && !row.power_limit_watts;) {
+    const auto watts = count_after_phrase(rest, kPowerLimitMark);
+    rest = text_after_phrase(rest, kPowerLimitMark).value_or("");
+    const std::size_t unit = std::min(rest.find_first_not_of("0123456789,"), rest.size());
+    if (watts && rest.substr(unit).starts_with(kWattsMark) && rest[unit - 1] != ',')
       set(kPowerLimitMark, "power_limit_watts", row.power_limit_watts, *watts);
+  }
   // Set the microbatch size to 1. The batch size that torchtitan publishes is per data-parallel
   // replica, and its pipeline splits that batch into single sequences.
   if (row.pp.value_or(1) > 1 && says(kLocalBatchMark))
