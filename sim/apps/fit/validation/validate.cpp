@@ -44,6 +44,7 @@ struct LedgerInfo {
   LedgerKind kind;
   std::string_view name;
   std::span<const std::string_view> columns;  ///< that tell it from the others
+  std::optional<KernelTable> kernels = {};
 };
 
 /// The first row whose columns are all there wins.
@@ -54,13 +55,15 @@ constexpr auto kLedgers = std::to_array<LedgerInfo>({
     {LedgerKind::kDataParallel, "data_parallel", kThroughputColumns},
     {LedgerKind::kCollectives, "collectives", kCollectiveColumns},
     {LedgerKind::kDispatches, "deepep", kDispatchColumns},
-    {LedgerKind::kExperts, "experts", kExpertColumns},
-    {LedgerKind::kGemm, "gemm", kGemmColumns},
-    {LedgerKind::kAttention, "attention", kAttentionColumns},
-    {LedgerKind::kMemoryOps, "memory_ops", kMemoryOpColumns},
-    {LedgerKind::kConvolutions, "conv", kConvolutionColumns},
-    {LedgerKind::kLinearAttention, "linear_attention", kLinearAttentionColumns},
-    {LedgerKind::kSparseAttention, "sparse_attention", kSparseAttentionColumns},
+    {LedgerKind::kExperts, "experts", kExpertColumns, KernelTable::kExperts},
+    {LedgerKind::kGemm, "gemm", kGemmColumns, KernelTable::kGemm},
+    {LedgerKind::kAttention, "attention", kAttentionColumns, KernelTable::kAttention},
+    {LedgerKind::kMemoryOps, "memory_ops", kMemoryOpColumns, KernelTable::kMemoryOps},
+    {LedgerKind::kConvolutions, "conv", kConvolutionColumns, KernelTable::kConvolutions},
+    {LedgerKind::kLinearAttention, "linear_attention", kLinearAttentionColumns,
+     KernelTable::kLinearAttention},
+    {LedgerKind::kSparseAttention, "sparse_attention", kSparseAttentionColumns,
+     KernelTable::kSparseAttention},
     {LedgerKind::kMiscellaneous, "misc", kMiscellaneousColumns},
 });
 
@@ -80,52 +83,26 @@ std::string nearest_text(const CsvTable& table) {
   return text;
 }
 
-/// The first cells of a row, for tables whose rows have no id.
-std::string id_of(const CsvTable& table, const CsvRecord& record) {
-  const std::string id = CsvCells(table, record).text("id");
-  return id.empty() ? "line " + std::to_string(record.line) : id;
-}
-
-std::vector<RowAnswer> skip_all(const CsvTable& table, const std::string& reason) {
-  std::vector<RowAnswer> answers;
-  for (const CsvRecord& record : table.records) {
-    RowAnswer answer;
-    answer.id = id_of(table, record);
-    answer.skipped = reason;
-    answers.push_back(std::move(answer));
-  }
-  return answers;
+Error header_error(const CsvTable& table, std::string message) {
+  return Error(ErrorKind::kInput, {{.file = table.file, .line = 1, .message = std::move(message)}});
 }
 
 std::vector<RowAnswer> answer(LedgerKind kind, const CsvTable& table, const Library& library,
                               const ValidateOptions& options) {
-  switch (kind) {
-    case LedgerKind::kStepTimes:
-    case LedgerKind::kFinetuning:
-    case LedgerKind::kDataParallel:
-      return predict_runs(table_runs(kind, table, library, options.stack), options.pool);
-    case LedgerKind::kDispatches:
-      return answer_dispatches(table, library);
-    case LedgerKind::kExperts:
-      return answer_kernels(KernelTable::kExperts, table, library);
-    case LedgerKind::kGemm:
-      return answer_kernels(KernelTable::kGemm, table, library);
-    case LedgerKind::kAttention:
-      return answer_kernels(KernelTable::kAttention, table, library);
-    case LedgerKind::kMemoryOps:
-      return answer_kernels(KernelTable::kMemoryOps, table, library);
-    case LedgerKind::kCollectives:
-      return answer_collectives(table, library);
-    case LedgerKind::kConvolutions:
-      return answer_kernels(KernelTable::kConvolutions, table, library);
-    case LedgerKind::kLinearAttention:
-      return answer_kernels(KernelTable::kLinearAttention, table, library);
-    case LedgerKind::kSparseAttention:
-      return answer_kernels(KernelTable::kSparseAttention, table, library);
-    case LedgerKind::kMiscellaneous:
-      return skip_all(table, "quantities other than kernel times are not predicted");
+  if (const auto kernels = std::ranges::find(kLedgers, kind, &LedgerInfo::kind)->kernels)
+    return answer_kernels(*kernels, table, library);
+  if (kind == LedgerKind::kDispatches) return answer_dispatches(table, library);
+  if (kind == LedgerKind::kCollectives) return answer_collectives(table, library);
+  if (kind != LedgerKind::kMiscellaneous)
+    return predict_runs(table_runs(kind, table, library, options.stack), options.pool);
+  std::vector<RowAnswer> answers;
+  for (const CsvRecord& record : table.records) {
+    RowAnswer& row = answers.emplace_back();
+    row.id = CsvCells(table, record).text("id");
+    if (row.id.empty()) row.id = "line " + std::to_string(record.line);
+    row.skipped = "quantities other than kernel times are not predicted";
   }
-  throw InternalError("unhandled kind of ledger");
+  return answers;
 }
 
 std::vector<Note> phrase_warnings(LedgerKind kind, const CsvTable& table) {
@@ -153,26 +130,18 @@ LedgerKind recognise(const CsvTable& table) {
     if (table.missing_columns(row.columns).empty()) return row.kind;
     if (!known.ends_with(row.name)) known += (known.empty() ? "" : ", ") + std::string(row.name);
   }
-  throw Error(ErrorKind::kInput,
-              {Problem{.file = table.file,
-                       .line = 1,
-                       .path = "",
-                       .message = "the header matches no known measurement table" +
-                                  nearest_text(table) + "; known: " + known +
-                                  " (columns in tools/manual/measurement-tables.md; `stepcast fit "
-                                  "--template FILE` writes a table of step times)"}});
+  throw header_error(table, "the header matches no known measurement table" + nearest_text(table) +
+                                "; known: " + known +
+                                " (columns in tools/manual/measurement-tables.md; `stepcast fit "
+                                "--template FILE` writes a table of step times)");
 }
 
 void require_step_times(const CsvTable& table) {
   const LedgerKind kind = recognise(table);
   if (kind == LedgerKind::kStepTimes) return;
-  throw Error(ErrorKind::kInput,
-              {Problem{.file = table.file,
-                       .line = 1,
-                       .path = "",
-                       .message = "the header is that of a table of " + std::string(name_of(kind)) +
-                                  ", but a table of step_times is needed (columns "
-                                  "in tools/manual/measurement-tables.md)"}});
+  throw header_error(table, "the header is that of a table of " + std::string(name_of(kind)) +
+                                ", but a table of step_times is needed (columns "
+                                "in tools/manual/measurement-tables.md)");
 }
 
 Validation validate(const std::string& file, const Library& library,
@@ -184,11 +153,8 @@ Validation validate(const std::string& file, const Library& library,
   const CsvTable table = read_csv_file(file);
   const LedgerKind kind = recognise(table);
   if (table.records.empty())
-    throw Error(ErrorKind::kInput, {Problem{.file = table.file,
-                                            .line = 1,
-                                            .path = "",
-                                            .message = "the table has a header and no rows; add "
-                                                       "a line for each measurement"}});
+    throw header_error(table,
+                       "the table has a header and no rows; add a line for each measurement");
   Validation validation =
       sum_up(std::string(name_of(kind)), answer(kind, table, library, options), options.by);
   if (kind == LedgerKind::kStepTimes) validation.notes = columns_without_effect(table);
