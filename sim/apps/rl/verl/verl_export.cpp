@@ -162,6 +162,8 @@ class VerlOverrides {
                 training.adapters->base_weights == BaseWeights::kUnquantized,
             "training.adapters", "writes only LoRA of all linear modules");
     worker(is_megatron() ? "model.lora.rank" : "model.lora_rank", training.adapters->rank);
+    // verl has LoRA for Megatron-Core only through Megatron-Bridge, which is not its default.
+    if (is_megatron()) worker_switch("actor.megatron.vanilla_mbridge", false);
     worker("rollout.load_format", "safetensors");
   }
 
