@@ -417,6 +417,12 @@ class Rl(unittest.TestCase):
         self.stepcast("export verl best.json --set rl.padded=true --set plan.cp=2 --set plan.cp_exchange=ulysses -o -",
                       6)
 
+    def test_an_export_of_megatron_lora_selects_megatron_bridge(self) -> None:
+        # verl's get_peft_cls() asserts that the bridge is Megatron-Bridge.
+        verl = self.exported("ppo_megatron_trainer", "--stack megatron-core",
+                             'plan={"dp":16,"zero_stage":1} training.adapters={"rank":8,"targets":"all_linear"}')
+        self.assertEqual((verl["model.lora.rank"], verl["actor.megatron.vanilla_mbridge"]), ("8", "False"))
+
     def test_an_export_follows_the_rules_of_megatron(self) -> None:
         self.stepcast("search --rl --model gpt-oss-20b --stack megatron-core --topology h100 --gpus 16 -o best.json")
         self.stepcast("export verl best.json --set stack.launch=captured -o -")
@@ -554,6 +560,12 @@ class Rl(unittest.TestCase):
         self.assertEqual((short, other), (explicit, None))
         decoding = dict(job, load="concurrency", tp=1, batch=8, input_len=100, output_len=100, tpot_ms=4)
         self.assertEqual(self.validated(decoding, {"precision": "int4"}, {"tpot_ms": "", "ttft_ms": 50}), [None, None])
+        # 3 does not divide 14 heads, and 141 GB of weights exceed one H100.
+        self.assertEqual(self.validated(decoding, {"tp": 3}, {"model": "llama3-70b"}, {"load": ""}), [None] * 3)
+        sharded, expert_parallel = self.validated(
+            dict(step, model="qwen3-30b-a3b", n_gpus=8, micro_batch_size=1, train_backend="fsdp2"),
+            {"train_ep": 1}, {"train_ep": 8})
+        self.assertLess(expert_parallel, sharded)  # Experts that stay on their ranks are not gathered.
 
     def test_a_fit_follows_its_table(self) -> None:
         def fitted(table: str) -> Any:

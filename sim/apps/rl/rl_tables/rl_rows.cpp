@@ -85,6 +85,8 @@ using Overrides = std::vector<std::string>;
 
 void add_trainer(const CsvCells& cells, const Library& library, Overrides& changes) {
   const auto above_one = [&](const char* column) { return cells.integer(column).value_or(1) > 1; };
+  if (above_one("train_ep") && load_model(cells.text("model"), library).experts.are_used())
+    changes.insert(changes.end(), {"plan.ep=" + cells.text("train_ep"), "plan.etp=1"});
   if (cells.keyword("train_backend") != "megatron") {
     changes.insert(changes.end(),
                    {R"(stack={"like": "transformers", "attention": "flash2"})", "plan.zero_stage=3",
@@ -97,8 +99,6 @@ void add_trainer(const CsvCells& cells, const Library& library, Overrides& chang
   changes.insert(changes.end(), {"stack=megatron-core", "plan.zero_stage=1"});
   if (above_one("train_tp")) changes.emplace_back("plan.sequence_parallel=true");
   if (above_one("train_cp")) changes.emplace_back("plan.cp_exchange=ring");
-  if (above_one("train_ep") && load_model(cells.text("model"), library).experts.are_used())
-    changes.insert(changes.end(), {"plan.ep=" + cells.text("train_ep"), "plan.etp=1"});
 }
 
 RlScenario scenario_of_row(const CsvCells& cells, const Library& library) {
@@ -197,12 +197,20 @@ void read_decode_row(const CsvCells& cells, const Library& library, RlRow& row) 
   const Model model = load_model(cells.text("model"), library);
   if (const std::string why = why_not_decodable(model); !why.empty())
     throw Error(ErrorKind::kUnsupported, model.name + " is not supported, because " + why);
+  const std::int64_t tp = required_count(cells, "tp", 1024);
+  if (const std::string why = why_not_divisible(model, tp); !why.empty())
+    throw Error(ErrorKind::kInfeasible, "tp = " + std::to_string(tp) + " " + why);
   const Decoder decoder(model, cluster.topology, cluster.device_profile, cluster.network_profile,
-                        {.tp = required_count(cells, "tp", 1024),
+                        {.tp = tp,
                          .memory_utilization = 0.9,
                          .cuda_graphs = cells.flag("cuda_graphs").value_or(true),
                          .fp8 = cells.keyword("precision") == "fp8"});
+  if (decoder.weights() > cluster.topology.device.memory_capacity)
+    throw Error(ErrorKind::kInfeasible, "the weights need " + to_text(decoder.weights()) +
+                                            " on each GPU, and do not fit; check tp and precision");
   const std::string load = cells.keyword("load");
+  if (load.empty())
+    throw Error(ErrorKind::kInput, "load: missing; use batch, offline, iteration or concurrency");
   const std::int64_t input = required_count(cells, "input_len", kMaxCount),
                      output = required_count(cells, "output_len", kMaxCount);
   RlTiming timing{"decoding", cells.number("tpot_ms").value_or(0) / 1000, {}};
