@@ -182,17 +182,9 @@ void GroupGeometry::take_better(GroupGeometry other) {
     return std::min(loads.intra_bandwidth, loads.inter_bandwidth);
   };
   ExchangeLoads exchange = std::move(exchange_);
-  int left_out = 0;
-  if (rate(other.exchange_) >= rate(exchange)) {
-    exchange = std::move(other.exchange_);
-    left_out = other.detours_left_out_of_exchange_ + 1;
-  }
-  if (other.inter_bandwidth_ >= inter_bandwidth_) {
-    *this = std::move(other);
-    ++detours_left_out_;
-  }
+  if (rate(other.exchange_) >= rate(exchange)) exchange = std::move(other.exchange_);
+  if (other.inter_bandwidth_ >= inter_bandwidth_) *this = std::move(other);
   exchange_ = std::move(exchange);
-  detours_left_out_of_exchange_ = left_out;
 }
 
 const LinkWeights& GroupGeometry::links_of(Algorithm algorithm) const {
@@ -359,15 +351,6 @@ std::size_t GroupGeometry::place_of_node(const Fabric& fabric, std::uint32_t gpu
 
 void GroupGeometry::route(const Fabric& fabric, int channel, std::uint32_t from, std::uint32_t to,
                           bool on_rail_of_receiver, std::vector<LinkId>& path) const {
-  const Fabric* by = &fabric;
-  for (int i = on_rail_of_receiver ? detours_left_out_of_exchange_ : detours_left_out_; i > 0; --i)
-    by = by->fewer_detours();
-  route_over(*by, channel, from, to, on_rail_of_receiver, path);
-}
-
-void GroupGeometry::route_over(const Fabric& fabric, int channel, std::uint32_t from,
-                               std::uint32_t to, bool on_rail_of_receiver,
-                               std::vector<LinkId>& path) const {
   const std::size_t source = place_of_node(fabric, from), target = place_of_node(fabric, to);
   if (source == target) return fabric.route(from, to, path);
   const auto c = static_cast<std::size_t>(channel);

@@ -101,9 +101,6 @@ class GroupGeometry {
   }
   void route(const Fabric& fabric, int channel, std::uint32_t from, std::uint32_t to,
              bool on_rail_of_receiver, std::vector<LinkId>& path) const;
-  /// As route(), but with the detours of `fabric` instead of those that this group has chosen.
-  void route_over(const Fabric& fabric, int channel, std::uint32_t from, std::uint32_t to,
-                  bool on_rail_of_receiver, std::vector<LinkId>& path) const;
 
   /// Returns a copy with these bandwidths for all algorithms, and without link latencies. Its
   /// timing_of() is thus that of the software alone (message/chunk_plan.h).
@@ -191,8 +188,6 @@ class GroupGeometry {
   int num_channels_ = 1;
   int num_rails_ = 1;
   bool has_switch_ = false, is_in_racks_ = false, enables_ll128_ = true, enables_pat_ = false;
-  /// Of rings and trees, and of exchanges: which Fabric::fewer_detours() they take, of 0 the first.
-  int detours_left_out_ = 0, detours_left_out_of_exchange_ = 0;
   std::vector<std::vector<std::uint32_t>> nodes_;  ///< GPUs by node, ascending inside a node
   std::vector<std::vector<std::uint32_t>> rails_;  ///< by node: the first GPU at each NIC in use
   /// By node: the closed walks over its GPUs that rings take in turn.

@@ -45,7 +45,7 @@ std::uint32_t ConnectionBuilder::add(ChunkConnection connection, std::span<const
 std::uint32_t ConnectionBuilder::add_on_channel(const GroupGeometry& group, int channel,
                                                 ChunkConnection connection, std::uint64_t port) {
   std::vector<LinkId> path;
-  group.route_over(routing_, channel, connection.from, connection.to, false, path);
+  group.route(routing_, channel, connection.from, connection.to, false, path);
   connection.pipeline = static_cast<std::uint32_t>(channel);
   return add(std::move(connection), path, port);
 }
@@ -180,7 +180,7 @@ void ConnectionBuilder::add_schedule(const GroupGeometry& group, const Collectiv
       if (schedule.transfers[input].step < transfer.step) connection.inputs.push_back(input);
     arrivals[{transfer.to, transfer.chunk}].push_back(id);
     std::vector<LinkId> path;
-    group.route_over(routing_, 0, connection.from, connection.to, true, path);
+    group.route(routing_, 0, connection.from, connection.to, true, path);
     add(std::move(connection), path);
   }
 }
