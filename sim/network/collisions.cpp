@@ -47,10 +47,8 @@ CollisionModel::Traffic traffic_of(const Fabric& fabric, const GroupGeometry& gr
               1};
     case kAllToAll: {
       // With NCCL's PXN, data changes rails inside its host, so a NIC sends to one NIC per host.
-      std::vector<std::uint32_t> first_node = group.members();
-      first_node.resize(group.ranks_of_nodes().front());
-      const int rails =
-          std::min(group.num_rails(), static_cast<int>(relay_sets(fabric, first_node).size()));
+      const auto hosts = static_cast<int>(relay_sets(fabric, group.nodes().front()).size());
+      const int rails = std::min(group.num_rails(), hosts);
       return {&group.all_to_all_links(), static_cast<double>(far_nodes * rails),
               message_channels()};
     }

@@ -166,7 +166,8 @@ class GroupGeometry {
   const std::optional<ServerLoads>& servers() const { return servers_; }
 
   /// The GPUs node by node, ascending inside a node.
-  std::vector<std::uint32_t> members() const;
+  const std::vector<std::vector<std::uint32_t>>& nodes() const { return nodes_; }
+  std::vector<std::uint32_t> members() const;         ///< in one list
   std::vector<std::uint32_t> ranks_of_nodes() const;  ///< how many each has
   /// In order of the constructor's `ways`.
   const std::vector<ScheduleLoads>& schedules() const { return schedules_; }

@@ -15,18 +15,6 @@ namespace {
 /// work, because a route is computed for every pair of these nodes.
 constexpr std::int64_t kMaxServingNodes = 512;
 
-/// Returns the group's GPUs as one list per node.
-std::vector<std::vector<std::uint32_t>> nodes_of(const GroupGeometry& group) {
-  std::vector<std::vector<std::uint32_t>> nodes;
-  const std::vector<std::uint32_t> members = group.members();
-  auto next = members.begin();
-  for (const std::uint32_t count : group.ranks_of_nodes()) {
-    nodes.emplace_back(next, next + count);
-    next += count;
-  }
-  return nodes;
-}
-
 /// The optimal split of the buffer among k dedicated parameter servers and n worker nodes that also
 /// act as servers. Each dedicated server handles the fraction y (`machine`), and each worker node
 /// the fraction x (`node`), with n x + k y = 1. A worker node then sends 1 + (n - 2) x times the
@@ -47,7 +35,7 @@ struct BestShares {
 void for_each_server_message(const Fabric& fabric, const GroupGeometry& group,
                              const ServerShares& shares,
                              const std::function<void(const ServerMessage&)>& visit) {
-  const auto nodes = nodes_of(group);
+  const auto& nodes = group.nodes();
   std::vector<double> apart = shares.apart;
   double on_node = 0;
   if (shares.on_nodes) {

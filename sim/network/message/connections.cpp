@@ -20,10 +20,8 @@ std::vector<std::uint32_t> ring_ending_in_trays(const Fabric& fabric, const Grou
   std::vector<std::uint32_t> ring = group.ring(channel);
   if (group.num_nodes() == 1) return ring;
   auto end = ring.begin();
-  for (const std::uint32_t ranks : group.ranks_of_nodes()) {
-    const auto head = std::exchange(end, end + ranks);
-    std::vector<std::uint32_t> members(head, end);
-    std::ranges::sort(members);
+  for (const std::vector<std::uint32_t>& members : group.nodes()) {
+    const auto head = std::exchange(end, end + std::ssize(members));
     if (const auto exit = exit_of_rack(fabric, members, *head))
       std::iter_swap(std::find(head, end, exit->last), end - 1);
   }
@@ -127,14 +125,9 @@ ConnectionBuilder::Ids ConnectionBuilder::add_at_switch(const Ids& node, const I
 // The switch reads every rank's buffer, and gives each head rank the sum of one slice. The heads
 // all-reduce their slices between the nodes, and the switch multicasts them to all ranks.
 void ConnectionBuilder::add_nvls(const GroupGeometry& group, double size) {
-  const Ids members = group.members();
-  std::vector<Ids> nodes, read;
-  auto next = members.begin();
-  for (const std::uint32_t ranks : group.ranks_of_nodes()) {
-    const Ids& node = nodes.emplace_back(next, next + ranks);
-    read.push_back(add_at_switch(node, node, true, size, {}));
-    next += ranks;
-  }
+  const std::vector<Ids>& nodes = group.nodes();
+  std::vector<Ids> read;
+  for (const Ids& node : nodes) read.push_back(add_at_switch(node, node, true, size, {}));
   const auto count = static_cast<std::uint32_t>(nodes.size());
   const int slices = count == 1 ? group.num_ranks() : group.num_channels();
   const auto append = [](Ids& to, const Ids& more) {
@@ -145,7 +138,7 @@ void ConnectionBuilder::add_nvls(const GroupGeometry& group, double size) {
     Ids heads;
     std::vector<Ids> sums, results(count);
     for (std::uint32_t i = 0; i < count; ++i) {
-      heads.push_back(count == 1 ? members[static_cast<std::size_t>(slice)]
+      heads.push_back(count == 1 ? nodes[0][static_cast<std::size_t>(slice)]
                                  : group.rail(static_cast<int>(i), slice));
       sums.push_back(add_at_switch(nodes[i], {heads[i]}, false, size / slices, read[i]));
     }
