@@ -46,27 +46,12 @@ Bandwidth tree_bandwidth_of(const GroupGeometry& group, const NetworkProfile& pr
           .inter = inter_efficiency_of(group, profile) * group.tree_inter_bandwidth() / slowdown};
 }
 
-/// Steps of a ring, and the bytes that every rank sends, as a multiple of S.
-struct RingShape {
-  int steps_per_rank = 1;  // all_reduce goes round twice
-  bool whole_buffer = false;
-};
+/// Returns how often the data go around the ring.
+int ring_turns(CollectiveKind kind) { return kind == CollectiveKind::kAllReduce ? 2 : 1; }
 
-RingShape ring_shape(CollectiveKind kind) {
-  switch (kind) {
-    case CollectiveKind::kAllReduce:
-      return {.steps_per_rank = 2};
-    case CollectiveKind::kAllGather:
-    case CollectiveKind::kReduceScatter:
-      return {.steps_per_rank = 1};
-    case CollectiveKind::kBroadcast:
-    case CollectiveKind::kReduce:
-      return {.steps_per_rank = 1, .whole_buffer = true};
-    case CollectiveKind::kAllToAll:
-    case CollectiveKind::kSendRecv:
-      break;
-  }
-  STEPCAST_CHECK(false, "no ring does this");
+/// Returns whether the whole buffer passes every rank in turn, instead of one chunk per rank.
+bool runs_as_chain(CollectiveKind kind) {
+  return kind == CollectiveKind::kBroadcast || kind == CollectiveKind::kReduce;
 }
 
 /// Data in what goes over the wire: LL has 4 bytes of flag after 4 of data, LL128 8 after 120.
@@ -139,7 +124,7 @@ double local_copy_time(const GroupGeometry& group, const NetworkProfile& profile
 CollectiveTiming ring_timing(const GroupGeometry& group, const NetworkProfile& profile,
                              CollectiveKind kind, double size, Protocol protocol, double slowdown) {
   const ProtocolCosts& costs = profile.protocols[static_cast<std::size_t>(protocol)];
-  const int turns = ring_shape(kind).steps_per_rank;
+  const int turns = ring_turns(kind);
   const int steps = turns * (group.num_ranks() - 1);
   const int inter_steps = turns * (group.num_nodes() - 1);
   const Bandwidth links = bandwidth_of(group, profile, slowdown);
@@ -150,9 +135,9 @@ CollectiveTiming ring_timing(const GroupGeometry& group, const NetworkProfile& p
         group.num_nodes() == 2 ? profile.ll_limit_two_nodes : profile.ll_limit_many_nodes;
     if (limit.value() > 0) bandwidth = std::min(bandwidth, limit.value());
   }
-  const double chunk = ring_shape(kind).whole_buffer ? size : size / group.num_ranks();
+  const bool chain = runs_as_chain(kind);
+  const double chunk = chain ? size : size / group.num_ranks();
   const auto [intra, inter] = ring_hops(group, profile, protocol, chunk);
-  const bool chain = ring_shape(kind).whole_buffer;
   const bool loops = !chain && protocol == Protocol::kSimple && group.num_nodes() > 1;
   // What the host's pace sets is no latency that another chunk could hide.
   const double paced = steps * pace_of(group, profile);
@@ -315,9 +300,8 @@ Hops tree_hops(const NetworkProfile& profile, Protocol protocol, double size) {
 }
 
 double ring_bytes(const GroupGeometry& group, CollectiveKind kind, double size) {
-  const RingShape shape = ring_shape(kind);
-  if (shape.whole_buffer) return size;
-  return size * shape.steps_per_rank * (group.num_ranks() - 1) / group.num_ranks();
+  if (runs_as_chain(kind)) return size;
+  return size * ring_turns(kind) * (group.num_ranks() - 1) / group.num_ranks();
 }
 
 double broadcast_interval(const GroupGeometry& group, const NetworkProfile& profile, double size) {
@@ -358,11 +342,10 @@ bool has_way(const GroupGeometry& group, const NetworkProfile& profile, Collecti
     case Algorithm::kTree:
       return kind == CollectiveKind::kAllReduce;
     case Algorithm::kNvls:
-      return kind == CollectiveKind::kAllReduce && protocol == Protocol::kSimple &&
-             group.num_nodes() == 1 && nvls_available(group, profile);
     case Algorithm::kNvlsTree:
       return kind == CollectiveKind::kAllReduce && protocol == Protocol::kSimple &&
-             group.num_nodes() > 1 && nvls_available(group, profile);
+             (group.num_nodes() == 1) == (algorithm == Algorithm::kNvls) &&
+             nvls_available(group, profile);
     case Algorithm::kPat:
       return (kind == CollectiveKind::kAllGather || kind == CollectiveKind::kReduceScatter) &&
              protocol == Protocol::kSimple && group.ranks_per_node() == 1;
@@ -425,10 +408,9 @@ void add_long_links(const GroupGeometry& group, const NetworkProfile& profile, C
     windows = exchange_window_time(group, profile, size);
   } else if (algorithm == Algorithm::kRing || algorithm == Algorithm::kPat) {
     const Seconds hop = group.longest_ring_hop();
-    timing.flight = algorithm == Algorithm::kPat
-                        ? pat_rounds(group) * hop.value()
-                        : ring_shape(kind).steps_per_rank * group.ring_latency().value();
-    timing.exposed_flight = ring_shape(kind).whole_buffer ? timing.flight : hop.value();
+    timing.flight = algorithm == Algorithm::kPat ? pat_rounds(group) * hop.value()
+                                                 : ring_turns(kind) * group.ring_latency().value();
+    timing.exposed_flight = runs_as_chain(kind) ? timing.flight : hop.value();
     windows = window_time(ring_bytes(group, kind, size), hop);
   } else {
     timing.exposed_flight = timing.flight = 2 * group.tree_latency().value();

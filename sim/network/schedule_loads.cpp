@@ -15,7 +15,7 @@ constexpr int kMostRanks = 512;
 
 /// The sides of the torus that the group fills; empty when it does not fill one.
 std::vector<std::uint32_t> torus_of(const Fabric& fabric, const GroupGeometry& group) {
-  const std::int64_t node = fabric.node_of(group.members().front());
+  const std::int64_t node = fabric.node_of(group.rail(0, 0));
   const auto grid = fabric.grid_of(node);
   if (!grid || group.num_nodes() > 1) return {};
   std::vector<std::uint32_t> sides;
@@ -61,11 +61,6 @@ std::string refusal_of(const GroupGeometry& group, ScheduledWay way, const Group
   STEPCAST_CHECK(false, "no algorithm that is followed transfer by transfer");
 }
 
-/// Seconds per byte, 0 where nothing is loaded.
-double inverse_share(const Fabric& fabric, const LinkWeights& weights, bool inter_node) {
-  return 1 / least_share(fabric, weights, inter_node);
-}
-
 /// Walks a schedule step by step.
 class ScheduleWalk {
  public:
@@ -87,8 +82,8 @@ class ScheduleWalk {
         add_message(transfers, last, step);
       first = last;
       const LinkWeights weights = counter_.take();
-      step.intra = inverse_share(fabric_, weights, false);
-      step.inter = inverse_share(fabric_, weights, true);
+      step.intra = 1 / least_share(fabric_, weights, false);
+      step.inter = 1 / least_share(fabric_, weights, true);
       loads.steps.push_back(step);
       loads.links = merged(loads.links, weights);
     }

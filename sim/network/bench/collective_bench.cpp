@@ -8,17 +8,6 @@
 #include "sim/network/nccl_channels.h"
 
 namespace stepcast {
-namespace {
-
-std::vector<PairGeometry> ring_neighbours(const Fabric& fabric,
-                                          const std::vector<std::uint32_t>& gpus) {
-  std::vector<PairGeometry> pairs;
-  for (std::size_t i = 0; i < gpus.size() && gpus.size() > 1; ++i)
-    pairs.emplace_back(fabric, gpus[i], gpus[(i + 1) % gpus.size()]);
-  return pairs;
-}
-
-}  // namespace
 
 std::vector<std::uint32_t> first_gpus(const Fabric& fabric, std::int64_t count,
                                       std::int64_t per_node) {
@@ -39,7 +28,8 @@ CollectiveBench::CollectiveBench(const Fabric& fabric, std::vector<std::uint32_t
                                  CollectiveKind op, const CollectiveChoice& choice)
     : op_(op), group_(fabric, gpus, op == CollectiveKind::kAllToAll, scheduled_ways(op, choice)) {
   if (op == CollectiveKind::kSendRecv) {
-    neighbours_ = ring_neighbours(fabric, gpus);
+    for (std::size_t i = 0; i < gpus.size() && gpus.size() > 1; ++i)
+      neighbours_.emplace_back(fabric, gpus[i], gpus[(i + 1) % gpus.size()]);
     group_.find_shift(fabric, gpus);
   }
   find_collisions(fabric, {this, 1});
@@ -85,8 +75,12 @@ FlowPlan CollectiveBench::plan(const NetworkProfile& profile, Bytes size,
 }
 
 Seconds CollectiveBench::launch_time(const NetworkProfile& profile, BenchLaunch launch) const {
-  if (launch == BenchLaunch::kSingleProcess) return single_process_time(profile);
-  return launch == BenchLaunch::kPython ? profile.python_floor : Seconds(0);
+  if (launch == BenchLaunch::kPython) return profile.python_floor;
+  if (launch == BenchLaunch::kProcessPerGpu) return Seconds(0);
+  // The only process makes the calls of all GPUs. all_to_all is n sends and n receives on each.
+  const double ranks = num_ranks();
+  const double messages = op_ == CollectiveKind::kAllToAll ? 2 * ranks * ranks : 0;
+  return profile.single_process_floor + messages * profile.p2p_call;
 }
 
 double CollectiveBench::sendrecv_correction(const NetworkProfile& profile, Bytes size) const {
@@ -115,14 +109,6 @@ FlowPlan CollectiveBench::plan_message(std::size_t rank, const NetworkProfile& p
                                        HashOutcome hash) const {
   return plan_p2p(neighbours_[rank], profile, size, nccl_channels(group_, profile.generation),
                   collisions_[rank].of_messages(hash));
-}
-
-/// What the only process needs to call and launch a collective on all GPUs. all_to_all is n sends
-/// and n receives on each of them.
-Seconds CollectiveBench::single_process_time(const NetworkProfile& profile) const {
-  const double ranks = num_ranks();
-  const double messages = op_ == CollectiveKind::kAllToAll ? 2 * ranks * ranks : 0;
-  return profile.single_process_floor + messages * profile.p2p_call;
 }
 
 /// nccl-tests times twenty calls in a row, not the arrival at the last rank.

@@ -58,7 +58,6 @@ class CollectiveBench {
 
  private:
   int channels_of(const NetworkProfile& profile, Bytes size, const FlowPlan& plan) const;
-  Seconds single_process_time(const NetworkProfile& profile) const;
   void overlap_calls(const NetworkProfile& profile, Bytes size, FlowPlan& plan) const;
   FlowPlan plan_message(std::size_t rank, const NetworkProfile& profile, Bytes size,
                         HashOutcome hash) const;

@@ -84,7 +84,6 @@ class DataCentersWiring final : public SwitchWiring {
     const std::size_t all = topology.data_centers.size();
     for (std::size_t from = 0; from < all; ++from)
       for (std::size_t to = 0; to < all; ++to) next_.push_back(routes.next(from, to));
-    num_centers_ = all;
   }
 
   Vertex switch_of(NicPort port) const override {
@@ -138,7 +137,7 @@ class DataCentersWiring final : public SwitchWiring {
     auto at = static_cast<std::size_t>(&source - sites_.data());
     const auto goal = static_cast<std::size_t>(&target - sites_.data());
     while (at != goal) {
-      const LinkId link = next_[at * num_centers_ + goal];
+      const LinkId link = next_[at * names_.size() + goal];
       path.push_back(base + first_wan_link_ + link);
       at = static_cast<std::size_t>(link % 2 == 0 ? wan_[link / 2].b : wan_[link / 2].a);
     }
@@ -195,7 +194,6 @@ class DataCentersWiring final : public SwitchWiring {
   std::vector<Site> sites_;
   std::int64_t next_group_ = 0;
   LinkId first_wan_link_ = 0;
-  std::size_t num_centers_ = 0;
   std::vector<LinkId> next_;  ///< by data centre and goal: the WAN link to take
 };
 

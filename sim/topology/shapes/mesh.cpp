@@ -2,7 +2,6 @@
 // without a link in common are served by those in between, on a way of fewest hops.
 #include <boost/graph/adjacency_list.hpp>
 #include <boost/graph/breadth_first_search.hpp>
-#include <boost/graph/connected_components.hpp>
 #include <set>
 
 #include "sim/topology/shapes/node_shape.h"
@@ -22,7 +21,7 @@ MeshGraph graph_of(const Node& node) {
   return graph;
 }
 
-/// Hops from every GPU to GPU `to`.
+/// Hops from every GPU to GPU `to`; 0 for those without a route.
 std::vector<std::int64_t> hops_to(const MeshGraph& graph, std::int64_t to) {
   std::vector<std::int64_t> hops(boost::num_vertices(graph), 0);
   const auto record =
@@ -121,11 +120,9 @@ void check_pairs(const std::vector<JsonValue>& elements, const Node& node, Probl
 }
 
 void check_connected(const JsonValue& value, const Node& node, Problems& problems) {
-  std::vector<std::size_t> part(static_cast<std::size_t>(node.gpus));
-  const std::size_t parts = boost::connected_components(graph_of(node), part.data());
-  if (parts == 1) return;
-  std::size_t lost = 0;
-  while (part[lost] == part[0]) ++lost;
+  const std::vector<std::int64_t> hops = hops_to(graph_of(node), 0);
+  const std::int64_t lost = std::find(hops.begin() + 1, hops.end(), 0) - hops.begin();
+  if (lost == node.gpus) return;
   problems.add(value.problem("leaves no route from GPU 0 to GPU " + std::to_string(lost) +
                              "; add links until the " + std::to_string(node.gpus) +
                              " GPUs are connected"));

@@ -5,16 +5,14 @@
 #include "sim/apps/choose/study/resizing/steps.h"
 #include "sim/topology/parts/catalog.h"
 #include "sim/topology/parts/sizing.h"
+#include "sim/topology/site_nodes.h"
 
 namespace stepcast {
 namespace {
 
 std::int64_t nodes_of_job(const Topology& topology, std::int64_t num_gpus) {
   if (num_gpus <= 0) return topology.num_nodes;
-  std::int64_t nodes = 0;
-  for (const NodeGroup& group : topology.groups_for(std::min(num_gpus, topology.num_gpus())))
-    nodes += group.num_nodes;
-  return nodes;
+  return count_nodes(topology.groups_for(std::min(num_gpus, topology.num_gpus())));
 }
 
 void set_network_kind(NetworkEdit& edit, const NetworkKind& kind) {
