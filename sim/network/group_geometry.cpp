@@ -218,12 +218,13 @@ void GroupGeometry::find_shift(const Fabric& fabric, std::span<const std::uint32
       continue;
     }
     shift_->links.insert(shift_->links.end(), pair.links().begin(), pair.links().end());
-    const PairGeometry& slowest = shift_->slowest;
-    const bool farther = slowest.same_node() && !pair.same_node();
-    const bool slower = slowest.same_node() == pair.same_node() &&
-                        std::pair(-pair.bandwidth(), pair.latency()) >
-                            std::pair(-slowest.bandwidth(), slowest.latency());
-    if (farther || slower) shift_->slowest = std::move(pair);
+    PairGeometry& slowest = shift_->slowest;
+    // The narrowest route need not be the longest one, and the ring waits for both.
+    const Seconds latency = std::max(slowest.latency(), pair.latency());
+    if (std::pair(pair.same_node(), pair.bandwidth()) <
+        std::pair(slowest.same_node(), slowest.bandwidth()))
+      slowest = std::move(pair);
+    slowest.set_latency(latency);
   }
   if (!shift_) return;
   shift_->links = merged(shift_->links, {});

@@ -29,6 +29,7 @@ class PairGeometry {
   bool same_node() const { return same_node_; }
   double bandwidth() const { return bandwidth_; }  ///< nominal, of the slowest link
   Seconds latency() const { return latency_; }     ///< of its links
+  void set_latency(Seconds latency) { latency_ = latency; }
   const LinkWeights& links() const { return links_; }
   /// Returns the number of channels that NCCL derives from the speed of the sender's NIC.
   int nic_channels() const { return nic_channels_; }
@@ -50,7 +51,7 @@ class PairGeometry {
 
 /// What it takes that every member of a group sends to the next one at once, the last to the first.
 struct ShiftLoads {
-  PairGeometry slowest;  ///< of the neighbours
+  PairGeometry slowest;  ///< the neighbours of least bandwidth, with the longest latency of any
   LinkWeights links;     ///< of all of them; unit: one message
   /// The nominal rate of each message, as the links inside nodes and between them allow it.
   double intra_rate = 0, inter_rate = 0;

@@ -170,5 +170,21 @@ TEST(GroupGeometry, AnExchangeReachesTheBisectionOfADragonfly) {
   EXPECT_NEAR(group.all_to_all_inter_bandwidth() * 128 / 120, 5e9, 2e7);
 }
 
+TEST(GroupGeometry, AShiftWaitsForTheWanBesideASlowerNic) {
+  // Six nodes; the WAN joins 2 to 3 and 5 to 0, and neither of these messages crosses node 1.
+  Topology topology = two_sites();
+  topology.num_nodes = 6;
+  for (DataCenter& site : topology.data_centers) site.num_nodes = 3;
+  topology.wan[0].bandwidth = BytesPerSec(100e9);
+  topology.data_centers[0].fabric.faults = {{.part = Fault::Part::kNic, .index = 1, .speed = 0.5}};
+  const Fabric fabric(topology, 48);
+  GroupGeometry group(fabric, gpus(6, 8));
+  group.find_shift(fabric, gpus(6, 8));
+  // 5 ms of flight, and 125 MB at half of 25 GB/s.
+  const FlowPlan plan = plan_collective(group, ideal_network_profile(), CollectiveKind::kSendRecv,
+                                        Bytes(125'000'000));
+  EXPECT_NEAR(plan.uncontended.value(), 5e-3 + 10e-3, 1e-9);
+}
+
 }  // namespace
 }  // namespace stepcast
