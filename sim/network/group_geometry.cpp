@@ -368,7 +368,6 @@ void GroupGeometry::route(const Fabric& fabric, int channel, std::uint32_t from,
   }
   route_through_nic(fabric, from, out, in, path);
   fabric.route(in, to, path);
-  if (on_rail_of_receiver) drop_relays(fabric, path);
 }
 
 void GroupGeometry::load_rings(const Fabric& fabric) {

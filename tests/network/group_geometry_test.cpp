@@ -186,5 +186,23 @@ TEST(GroupGeometry, AShiftWaitsForTheWanBesideASlowerNic) {
   EXPECT_NEAR(plan.uncontended.value(), 5e-3 + 10e-3, 1e-9);
 }
 
+TEST(GroupGeometry, AHierarchicalRingPaysForRelaysInADragonfly) {
+  // A ring over the 8 routers of a group gets 8 / 2 cables of 25 GB/s from each, not 7.
+  Topology topology = nvswitch_cluster({.nodes = 8});
+  topology.fabric = {.kind = FabricKind::kDragonfly,
+                     .uplinks = 7,
+                     .nodes_per_router = 1,
+                     .routers_per_group = 8,
+                     .local_bandwidth = BytesPerSec(25e9),
+                     .global_bandwidth = BytesPerSec(25e9),
+                     .routing = FabricRouting::kAdaptive};
+  const ScheduledWay way{CollectiveKind::kAllReduce, Algorithm::kHierarchical};
+  const GroupGeometry group(Fabric(topology, 64), gpus(64), false, {&way, 1});
+  const ScheduleLoads& loads = group.schedules().front();
+  double seconds_per_byte = 0;
+  for (const ScheduleStep& step : loads.steps) seconds_per_byte += step.inter / loads.chunks;
+  EXPECT_NEAR(2 * 7.0 / 8 / seconds_per_byte, 100e9, 1);
+}
+
 }  // namespace
 }  // namespace stepcast

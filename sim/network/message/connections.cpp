@@ -174,6 +174,7 @@ void ConnectionBuilder::add_schedule(const GroupGeometry& group, const Collectiv
     arrivals[{transfer.to, transfer.chunk}].push_back(id);
     std::vector<LinkId> path;
     group.route(routing_, 0, connection.from, connection.to, true, path);
+    if (schedule.kind == CollectiveKind::kAllToAll) drop_relays(routing_, path);
     add(std::move(connection), path);
   }
 }
