@@ -23,6 +23,8 @@ constexpr double kUnlimited = std::numeric_limits<double>::infinity();
 constexpr std::size_t kMostPlacedChannels = 256;
 /// In a larger full mesh, the search for rings is slow and may miss some.
 constexpr int kMostSearchedGpusOfFullMesh = 4;
+/// A larger mesh that is not full has one ring in the order of its GPUs, in both directions.
+constexpr int kMostSearchedGpus = 8;
 
 /// Parallel links between every two members; the smallest capacity is one link. Empty when there
 /// are no direct links at all, so when it is no mesh.
@@ -58,6 +60,11 @@ std::vector<std::vector<int>> most_rings(const std::vector<std::vector<int>>& li
   const bool is_full = std::ranges::all_of(
       links, [&](const std::vector<int>& row) { return std::ranges::count(row, 1) == gpus - 1; });
   if (is_full && gpus > kMostSearchedGpusOfFullMesh) return full_mesh_rings(gpus);
+  if (gpus > kMostSearchedGpus) {
+    std::vector<int> ring(links.size());
+    std::iota(ring.begin(), ring.end(), 0);
+    return {ring, {ring.rbegin(), ring.rend()}};
+  }
   std::vector<std::vector<int>> whole = disjoint_rings(links);
   int degree = std::numeric_limits<int>::max();
   for (const auto& row : links)
@@ -304,8 +311,9 @@ void GroupGeometry::find_walks(const Fabric& fabric) {
     if (const auto grid = fabric.grid_of(node)) {
       const auto first = static_cast<std::uint32_t>(fabric.first_gpu_of(node));
       walks = walks_in_grid(*grid, first, members);
-    } else if (members.size() >= 2 && members.size() <= 8 &&
-               fabric.node(node).intra != IntraNode::kNvswitch) {
+    } else if (const IntraNode intra = fabric.node(node).intra;
+               intra == IntraNode::kMesh ||
+               (intra == IntraNode::kPcie && std::ssize(members) <= kMostSearchedGpus)) {
       const std::vector<std::vector<int>> links = direct_links(fabric, members);
       if (!links.empty()) {
         for (const std::vector<int>& ring : most_rings(links)) {
@@ -321,7 +329,13 @@ void GroupGeometry::find_walks(const Fabric& fabric) {
   for (const auto& of_node : rails_) rails = std::min(rails, of_node.size());
   num_rails_ = static_cast<int>(rails);
   std::size_t channels = nodes_.size() == 1 ? 1 : rails;
-  for (const auto& walks : walks_) channels = std::lcm(channels, walks.size());
+  for (auto& walks : walks_) {
+    // A large full mesh can spare a few of its many rings.
+    const bool is_mesh = fabric.node(fabric.node_of(walks[0][0])).intra == IntraNode::kMesh;
+    while (is_mesh && walks.size() > 1 && std::lcm(channels, walks.size()) > kMostPlacedChannels)
+      walks.pop_back();
+    channels = std::lcm(channels, walks.size());
+  }
   if (channels > kMostPlacedChannels)
     throw Error(ErrorKind::kUnsupported,
                 "a collective over nodes of " + std::to_string(rails) + " NICs and " +

@@ -204,5 +204,22 @@ TEST(GroupGeometry, AHierarchicalRingPaysForRelaysInADragonfly) {
   EXPECT_NEAR(2 * 7.0 / 8 / seconds_per_byte, 100e9, 1);
 }
 
+TEST(GroupGeometry, AMeshOfMoreThanEightGpusUsesItsLinks) {
+  const auto links_in_use = [](const Topology& topology) {
+    const auto count = static_cast<std::uint32_t>(topology.num_gpus());
+    return GroupGeometry(Fabric(topology, count), gpus(count), false).intra_bandwidth() / 25e9;
+  };
+  EXPECT_DOUBLE_EQ(links_in_use(full_mesh_node(9)), 8);
+  EXPECT_DOUBLE_EQ(links_in_use(full_mesh_node(16)), 15);
+  Topology loop = full_mesh_node(16);
+  std::erase_if(loop.node.mesh, [](MeshLink link) { return (link.b - link.a) % 14 != 1; });
+  EXPECT_DOUBLE_EQ(links_in_use(loop), 2);
+  // 62 rings on 32 NICs would need 992 channels. 56 need 224, and share each link in twos.
+  Topology two = full_mesh_node(32);
+  two.num_nodes = 2;
+  two.node.nics = 32;
+  EXPECT_DOUBLE_EQ(links_in_use(two), 28);
+}
+
 }  // namespace
 }  // namespace stepcast
