@@ -221,5 +221,14 @@ TEST(GroupGeometry, AMeshOfMoreThanEightGpusUsesItsLinks) {
   EXPECT_DOUBLE_EQ(links_in_use(two), 28);
 }
 
+TEST(GroupGeometry, TheRowsOfOneBoardCloseThroughTheirSwitches) {
+  // Like a torus, it has four links for each GPU.
+  Topology topology = nvswitch_cluster({.nvlink = 25e9});
+  topology.node.gpus = 16;
+  topology.node.intra = IntraNode::kHammingMesh;
+  topology.node.dims = topology.node.board = {4, 4};
+  EXPECT_DOUBLE_EQ(GroupGeometry(Fabric(topology, 16), gpus(16)).intra_bandwidth(), 4 * 25e9);
+}
+
 }  // namespace
 }  // namespace stepcast

@@ -4,6 +4,7 @@
 // machine, which does not block. A way goes along its row, then along its column, leaving a board
 // at its nearer edge and entering the other one at the edge nearer to the goal.
 #include <array>
+#include <cstdlib>
 
 #include "sim/topology/shapes/grid.h"
 
@@ -81,7 +82,9 @@ class HammingMeshWiring final : public NodeWiring {
     if (from == to) return;
     const int up = d == 1 ? 0 : 2, down = up + 1;
     const std::int64_t start = coordinate(from, d), goal = coordinate(to, d);
-    if (start / board_[d] == goal / board_[d])
+    // Where one board spans the side, its switch is the shorter way between the two ends.
+    const bool wraps = board_[d] == sizes_[d] && 2 * std::abs(goal - start) > sizes_[d];
+    if (start / board_[d] == goal / board_[d] && !wraps)
       return walk(from, to, goal > start ? up : down, base, path);
     const bool upwards = 2 * ((goal - start + sizes_[d]) % sizes_[d]) <= sizes_[d];
     const int leave = exit_port(start, up, upwards);
