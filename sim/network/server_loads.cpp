@@ -19,14 +19,14 @@ constexpr std::int64_t kMaxServingNodes = 512;
 /// act as servers. Each dedicated server handles the fraction y (`machine`), and each worker node
 /// the fraction x (`node`), with n x + k y = 1. A worker node then sends 1 + (n - 2) x times the
 /// buffer size, and a dedicated server n y times. The optimum makes these two amounts equal [Jiang
-/// et al. 2020, theorem 1].
+/// et al. 2020, theorem 1]. From k = n on, the dedicated servers take everything.
 struct BestShares {
   double machine = 0, node = 1;
   BestShares(double n, double k) {
     if (n < 2) return;
     const double all = n * n + k * n - 2 * k;
-    machine = 2 * (n - 1) / all;
-    node = (n - k) / all;
+    machine = k > n ? 1 / k : 2 * (n - 1) / all;
+    node = std::max(0.0, n - k) / all;
   }
 };
 

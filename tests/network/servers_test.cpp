@@ -56,6 +56,7 @@ TEST(ParameterServers, OnWorkersShareTheBytesAsTheoremOneSays) {
   EXPECT_NEAR(copies_of(8, beside(2)), 1.474, 5e-4);
   EXPECT_NEAR(copies_of(8, beside(4)), 1.273, 5e-4);
   EXPECT_NEAR(copies_of(8, beside(8)), 1.000, 5e-4);
+  EXPECT_NEAR(copies_of(2, beside(4)), 1.000, 5e-4) << "one stage of a pipeline";
 }
 
 TEST(ParameterServers, TheFullestSetsThePace) {
