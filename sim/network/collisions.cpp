@@ -256,4 +256,13 @@ void CollisionModel::add_demand(std::span<const PairGeometry> pairs, std::vector
   add_demand(traffic_of(pairs), peaks);
 }
 
+void CollisionModel::scale_capacities(const GroupGeometry& group, const LinkWeights& links,
+                                      std::vector<double>& capacities) {
+  const Traffic traffic = traffic_of(fabric_, group, pattern_of(group, links));
+  for (const LinkLoad& load : link_loads(fabric_, {&traffic, 1})) {
+    const Loads loads = loads_of({&load, 1});
+    capacities[load.link] *= loads.sprayed / busiest_time(loads).front();
+  }
+}
+
 }  // namespace stepcast

@@ -83,6 +83,11 @@ class CollisionModel {
                   std::vector<double>& peaks);
   void add_demand(std::span<const PairGeometry> pairs, std::vector<double>& peaks);
 
+  /// Multiplies the capacity of each link of `links`, a traffic pattern of `group`, by the share
+  /// of it that this traffic reaches before the link's busiest cable is full.
+  void scale_capacities(const GroupGeometry& group, const LinkWeights& links,
+                        std::vector<double>& capacities);
+
   /// The combined load of a set of concurrent transfers on one link. `bytes` is relative to the
   /// bytes that pass through one transfer's busiest NIC.
   struct LinkLoad {

@@ -21,13 +21,26 @@ struct QueueWay {
   double alone = 0;  ///< seconds without contention, including latency
 };
 
+/// Returns the links' capacities, less what ECMP collisions cost while all workers use them.
+std::vector<double> queue_capacities(const Fabric& fabric, const NetworkProfile& profile,
+                                     const ServerQueue& queue) {
+  std::vector<double> capacities = effective_capacities(fabric, profile);
+  if (!fabric.has_hashed_cables()) return capacities;
+  std::vector<std::uint32_t> gpus;
+  for (const auto& worker : queue.workers) gpus.insert(gpus.end(), worker.begin(), worker.end());
+  GroupGeometry all(fabric, gpus, false);
+  all.find_servers(fabric, {.apart = queue.shares.apart});
+  CollisionModel(fabric).scale_capacities(all, all.servers()->links, capacities);
+  return capacities;
+}
+
 class Workers {
  public:
   Workers(const Fabric& fabric, const NetworkProfile& profile, const ServerQueue& queue)
       : fabric_(fabric),
         profile_(profile),
         queue_(queue),
-        capacities_(effective_capacities(fabric, profile)),
+        capacities_(queue_capacities(fabric, profile, queue)),
         solver_(make_quick_solver()) {
     for (const std::vector<std::uint32_t>& gpus : queue.workers)
       workers_.push_back({.there = way(gpus, false), .back = way(gpus, true)});

@@ -86,5 +86,20 @@ TEST(ParameterServers, ThatNobodyWaitsForReachTwoThirdsOfTheBound) {
     }
 }
 
+TEST(ParameterServers, ThatNobodyWaitsForLoseToHashCollisions) {
+  // One worker and one server under different leaves, with two uplinks of half a NIC each. Their
+  // one flow is pinned to one uplink, so a push and a pull take 2 m each instead of m.
+  const auto exchange = [](bool hashed) {
+    Topology topology = ethernet(2);
+    topology.fabric = {
+        .kind = FabricKind::kFatTree, .nodes_per_leaf = 1, .hashed = hashed, .uplinks = 2};
+    const ServerQueue queue{
+        .workers = {{0}}, .shares = even(1), .size = Bytes(kResNet50), .step = Seconds(0.25)};
+    return find_server_pace(Fabric(topology, 2), ideal_network_profile(), queue).exchange.value();
+  };
+  EXPECT_NEAR(exchange(false), 2 * kOneCopy, 1e-6);
+  EXPECT_NEAR(exchange(true), 4 * kOneCopy, 1e-6);
+}
+
 }  // namespace
 }  // namespace stepcast
