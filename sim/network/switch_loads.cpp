@@ -21,14 +21,15 @@ bool leads_down(LinkKind kind) {
 }
 
 /// Which links between switches lie side by side: a tree takes one of them. Without entries every
-/// link is the only one of its switch, as where traffic is sprayed.
+/// link is the only one of its switch, as where traffic is sprayed. A link to the hub of a
+/// dragonfly's group maps to that hub, which is no switch and cannot reduce.
 std::map<LinkId, Vertex> lower_ends(const Fabric& fabric) {
   std::map<LinkId, Vertex> ends;
   if (fabric.spreads_evenly()) return ends;
   for (const Wire& wire : fabric.wires()) {
     if (wire.link == Wire::kNoLink) continue;
     const LinkKind kind = fabric.links()[wire.link].kind;
-    if (leads_up(kind)) ends[wire.link] = wire.from;
+    if (leads_up(kind)) ends[wire.link] = wire.to.kind == VertexKind::kHub ? wire.to : wire.from;
     if (leads_down(kind)) ends[wire.link] = wire.to;
   }
   return ends;
@@ -43,6 +44,7 @@ class ChannelTree {
   bool add(LinkId link, LinkKind kind, const Vertex* below) {
     const bool up = leads_up(kind);
     if (!up && !leads_down(kind)) return false;
+    if (below != nullptr && below->kind == VertexKind::kHub) return false;
     if (!seen_.insert(link).second) return true;
     if (below == nullptr || taken_[up].insert(*below).second) links_[up].push_back(link);
     return true;

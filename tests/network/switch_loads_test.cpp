@@ -147,6 +147,9 @@ TEST(SwitchLoads, AreRefusedWithTheReason) {
                       .local_bandwidth = BytesPerSec(1e12),
                       .global_bandwidth = BytesPerSec(1e12)};
   says(refusal(dragonfly, kAllReduce, with_sharp()), "its switches form no tree");
+  dragonfly.fabric.routers_per_group = 4;
+  dragonfly.fabric.routing = FabricRouting::kAdaptive;
+  says(refusal(dragonfly, kAllReduce, with_sharp()), "its switches form no tree");
 }
 
 TEST(SharpTiming, UsesAllNicsUpToTheirSlots) {
