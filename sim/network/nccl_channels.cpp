@@ -63,6 +63,15 @@ int wanted_per_far_peer(const GroupGeometry& group) {
   return channels_of_nic(group.rail_bandwidth());
 }
 
+/// Returns two channels for each NVLink to a peer, or two over PCIe (ncclTopoGetNchannels). In a
+/// mesh, the peers divide a GPU's links.
+int wanted_per_near_peer(const GroupGeometry& group, const GpuGeneration& generation) {
+  const double link = generation.capabilities.nvlink_bandwidth.value();
+  if (!group.enables_ll128() || link == 0) return 2;
+  const int peers = group.has_switch() ? 1 : group.num_ranks() - 1;
+  return power_of_two_up(2 * std::max(1, static_cast<int>(group.intra_bandwidth() / peers / link)));
+}
+
 /// Halved until the peers of all batches have theirs (ncclTopoComputeP2pChannels).
 int given_per_far_peer(const GroupGeometry& group, int wanted, int messages) {
   const int batches = (group.num_ranks() + kPeersPerBatch - 1) / kPeersPerBatch;
@@ -90,8 +99,9 @@ NcclChannels nccl_channels(const GroupGeometry& group, std::string_view generati
   channels.wanted_per_far_peer = wanted_per_far_peer(group);
   channels.per_far_peer =
       given_per_far_peer(group, channels.wanted_per_far_peer, channels.messages);
-  // Two for each NVLink to the peer, which is more than all there are behind a switch.
-  channels.per_near_peer = group.num_nodes() > 1 ? channels.per_far_peer : channels.messages;
+  channels.per_near_peer = group.num_nodes() > 1
+                               ? channels.per_far_peer
+                               : std::min(channels.messages, wanted_per_near_peer(group, known));
   return channels;
 }
 

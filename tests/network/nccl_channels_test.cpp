@@ -39,6 +39,9 @@ TEST(NcclChannels, OfAMeshUseEveryBundleOfLinks) {
   Topology four = full_mesh_node(4);  // four links between every two A100, as Perlmutter has them
   for (MeshLink& link : four.node.mesh) link.count = 4;
   EXPECT_EQ(channels_of(four, "ampere").rings, 24);
+  // A peer gets two channels for each link to the least connected one.
+  EXPECT_EQ(channels_of(four, "ampere").per_near_peer, 8);
+  EXPECT_EQ(channels_of(cube_mesh_node(), "volta").per_near_peer, 2);
 }
 
 TEST(NcclChannels, AreNotKnownWithoutNccl) {
