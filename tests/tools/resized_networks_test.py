@@ -82,6 +82,16 @@ class NvlinkDomains(Comparisons):
                     self.assertEqual(row["network_price_usd"], rows[0]["network_price_usd"])
                 self.assert_is_network(rows[-1], fabric=fabric)
 
+    def test_nodes_that_are_named_by_number_are_not_regrouped(self) -> None:
+        self.describe(32)
+        for change in ('topology.fabric.faults=[{"node": 3, "nic": 7}]', "topology.node.nics=7",
+                       'placement={"nodes": [0, 1, 40, 41]}'):
+            with self.subTest(change):
+                own, other = self.answer("tune", "job.json", "--set", change,
+                                         "--vary", "nvlink_domain=8,16")["predictions"]
+                self.assertNotIn("refused", own)
+                self.assertIn("cannot regroup", other["refused"])
+
     def test_a_rack_keeps_its_network_in_smaller_nodes(self) -> None:
         self.describe(288, like="gb200-nvl72")
         small, rack = self.rows("nvlink_domain=8,72")

@@ -164,6 +164,12 @@ VariedNetwork varied_network(const VariedScenario& varied, const Library& librar
   try {
     VariedNetwork network =
         resize_network(NetworkEdit(topology_text(root), library, of_network, varied.sets), variant);
+    if (const auto placement = root.member("placement");
+        placement && placement->is_object() && placement->member("nodes") &&
+        !variant.nvlink_domain.empty() && overrides_any(network.changes, "topology.node.gpus"))
+      throw Error(ErrorKind::kUsage, "--vary nvlink_domain=" + variant.nvlink_domain +
+                                         ": cannot regroup the nodes that placement.nodes lists "
+                                         "by number; remove that list");
     network.changes.insert(network.changes.begin(), changes.begin(), changes.end());
     return network;
   } catch (const Error&) {

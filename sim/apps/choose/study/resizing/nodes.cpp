@@ -33,6 +33,13 @@ std::int64_t read_nvlink_domain(const Topology& topology, const std::string& val
     throw refuse("must be a number of GPUs from 1 to " + std::to_string(kMostGpusPerNode));
   if (gpus % step != 0)
     throw refuse("must be a multiple of the " + counted(step, "GPU") + " that share a NIC");
+  const bool has_faulty_nics =
+      node.dead_nics > 0 ||
+      std::ranges::count(topology.fabric.faults, Fault::Part::kNic, &Fault::part) > 0;
+  if (has_faulty_nics && gpus != node.installed_gpus())
+    throw refuse(
+        "cannot regroup nodes with missing or faulty NICs, which are numbered by node; write a "
+        "topology file for each size");
   return gpus;
 }
 
