@@ -175,6 +175,13 @@ class Switches(Comparisons):
         slow, own = prices(self.rows("nic_bandwidth=200Gb/s,400Gb/s"))
         self.assertEqual(2 * slow, own)
 
+    def test_links_inside_data_centers_scale_with_the_nics(self) -> None:
+        fabric = {"kind": "full_mesh", "nodes_per_pod": 1, "pod_bandwidth": "100 Gb/s"}
+        self.describe(16, data_centers=[{"name": name, "num_nodes": 2, "fabric": fabric} for name in "ab"],
+                      wan=[{"a": "a", "b": "b", "bandwidth": "400 Gb/s", "latency": "1 ms"}])
+        slow = self.answer("tune", "job.json", "--vary", "nic_bandwidth=200G,400G")["networks"]["candidates"][0]
+        self.assertIn("topology.data_centers.1.fabric.pod_bandwidth=50 Gb/s", slow["changes"])
+
     def test_two_planes_save_a_level_of_the_same_switch(self) -> None:
         self.describe(256, fabric=rails(8), network_hardware={**QUOTES, "switch_ports": 16})
         one, two = self.rows("planes=1,2")

@@ -5,9 +5,11 @@
 #include "sim/apps/choose/study/resizing/steps.h"
 #include "sim/base/numerics/arithmetic.h"
 #include "sim/base/plain_text.h"
+#include "sim/topology/faults.h"
 #include "sim/topology/parts/catalog.h"
 #include "sim/topology/parts/sizing.h"
 #include "sim/topology/shapes/leaf_spine.h"
+#include "sim/topology/site_nodes.h"
 
 namespace stepcast {
 namespace {
@@ -54,6 +56,14 @@ FabricSwitches switches_for_any_leaf(const Topology& topology) {
   FabricSpec fabric = topology.fabric;
   fabric.nodes_per_leaf = fabric.nics_per_leaf = 0;
   return switches_of(topology, fabric);
+}
+
+BytesPerSec nic_speed_of_site(const Topology& topology, std::size_t site) {
+  if (topology.data_centers.empty()) return nics_of(topology).bandwidth;
+  std::int64_t first = 0;
+  for (std::size_t i = 0; i < site; ++i) first += topology.data_centers[i].num_nodes;
+  return nics_of(with_groups_of_site(topology, first, topology.data_centers[site].num_nodes))
+      .bandwidth;
 }
 
 /// Returns whether both the leaf and the spine switch support links of `speed`.
@@ -139,28 +149,36 @@ void resize_pod(NetworkEdit& edit, const SizedFabric& before, const SizedFabric&
 }  // namespace
 
 void follow_link_speeds(NetworkEdit& edit) {
-  const double ratio = nic_speed_ratio(edit);
+  const Topology& base = edit.base();
   const Topology topology = edit.current();
-  const FabricSpec& fabric = topology.fabric;
-  const FabricSwitches before = switches_of(edit.base(), edit.base().fabric);
-  const FabricSwitches after = switches_of(topology, fabric);
+  const std::vector<const FabricSpec*> old = fabrics_of(base), fabrics = fabrics_of(topology);
+  if (old.size() != fabrics.size()) return;
   bool is_scaled = false;
-  const auto scale = [&](const char* path, BytesPerSec stated) {
-    if (stated > BytesPerSec{} && ratio != 1 && !edit.is_given(path))
-      is_scaled |= edit.set(path, link_speed_text(stated * ratio));
-  };
-  const auto scale_cable = [&](const char* path, BytesPerSec stated) {
-    if (stated > BytesPerSec{} && connects_at(before, stated) &&
-        !connects_at(after, stated * ratio))
-      edit.remove(path);
-    else
-      scale(path, stated);
-  };
-  scale_cable("fabric.uplink_bandwidth", fabric.uplink_bandwidth);
-  scale_cable("fabric.spine_uplink_bandwidth", fabric.spine_uplink_bandwidth);
-  scale("fabric.local_bandwidth", fabric.local_bandwidth);
-  scale(fabric.kind == FabricKind::kFullMesh ? "fabric.pod_bandwidth" : "fabric.global_bandwidth",
-        fabric.global_bandwidth);
+  for (std::size_t site = 0; site < fabrics.size(); ++site) {
+    const FabricSpec& fabric = *fabrics[site];
+    const std::string prefix = topology.data_centers.empty()
+                                   ? "fabric."
+                                   : "data_centers." + std::to_string(site) + ".fabric.";
+    const double ratio = nic_speed_of_site(topology, site) / nic_speed_of_site(base, site);
+    const auto scale = [&](const std::string& key, BytesPerSec stated) {
+      if (stated > BytesPerSec{} && ratio != 1 && !edit.is_given(prefix + key))
+        is_scaled |= edit.set(prefix + key, link_speed_text(stated * ratio));
+    };
+    const auto scale_cable = [&](const std::string& key, BytesPerSec stated) {
+      if (stated > BytesPerSec{} && connects_at(switches_of(base, *old[site]), stated) &&
+          !connects_at(switches_of(topology, fabric), stated * ratio))
+        edit.remove(prefix + key);
+      else
+        scale(key, stated);
+    };
+    scale_cable("uplink_bandwidth", fabric.uplink_bandwidth);
+    scale_cable("spine_uplink_bandwidth", fabric.spine_uplink_bandwidth);
+    scale("local_bandwidth", fabric.local_bandwidth);
+    scale(fabric.kind == FabricKind::kFullMesh ? "pod_bandwidth" : "global_bandwidth",
+          fabric.global_bandwidth);
+    if (ratio != 1 && !fabric.switch_links.empty())
+      edit.note("unscaled_graph_links", "the links of the graph keep their speeds");
+  }
   if (is_scaled)
     edit.note("scaled_switch_links", "the links between switches are scaled with the NICs");
 }
