@@ -2,6 +2,7 @@
 #include <gtest/gtest.h>
 
 #include "sim/plan/plan.h"
+#include "sim/plan/rules/server_rules.h"
 
 namespace stepcast {
 namespace {
@@ -37,6 +38,14 @@ TEST(Servers, AreRefusedWithAWayOut) {
   expect(R"({"count": 0, "on_workers": true, "nic_bandwidth": "10 Gb/s"})",
          "requires count above 0");
   expect(R"({"count": 2, "on_workers": true, "shares": "hashed"})", "use \"even\"");
+}
+
+TEST(Servers, HaveNoPortsInAGraph) {
+  Topology graph;
+  graph.fabric.kind = FabricKind::kGraph;
+  const auto problems = check_servers(read(R"({"dp": 8, "servers": {"count": 2}})").plan, graph, 8);
+  ASSERT_EQ(problems.size(), 1);
+  EXPECT_TRUE(problems.front().unsupported);
 }
 
 }  // namespace
