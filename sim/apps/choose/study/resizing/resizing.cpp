@@ -41,10 +41,6 @@ void note_slots(NetworkEdit& edit) {
 
 }  // namespace
 
-double nic_speed_ratio(NetworkEdit& edit) {
-  return nics_of(edit.current()).bandwidth / nics_of(edit.base()).bandwidth;
-}
-
 VariedNetwork resize_network(NetworkEdit edit, const NetworkVariant& variant) {
   const NetworkKind* const kind = variant.kind;
   const bool has_nics = nics_of(edit.base()).count > 0 && nics_of(edit.current()).count > 0;

@@ -6,9 +6,6 @@
 
 namespace stepcast {
 
-/// Returns the NIC bandwidth of the edited topology divided by that of the original topology.
-double nic_speed_ratio(NetworkEdit& edit);
-
 /// Removes the topology's switch model and its configured price if the switch is built for a
 /// network technology other than `kind`. The catalog's default switch then applies.
 void drop_foreign_switch(NetworkEdit& edit, const NetworkKind& kind);

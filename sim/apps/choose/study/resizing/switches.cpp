@@ -141,7 +141,8 @@ void drop_foreign_switch(NetworkEdit& edit, const NetworkKind& kind) {
 void follow_port_speed(NetworkEdit& edit) {
   const Topology& base = edit.base();
   if (nic_port_speed(edit.current()) != nic_port_speed(base)) drop_repeated_port_speed(edit);
-  if (nic_speed_ratio(edit) != 1) drop_switches_without_ports(edit);
+  if (nics_of(edit.current()).bandwidth != nics_of(base).bandwidth)
+    drop_switches_without_ports(edit);
   const Topology topology = edit.current();
   const NetworkHardware& hardware = topology.hardware;
   const FabricSwitches switches = first_switches(topology);
