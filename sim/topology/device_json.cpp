@@ -26,7 +26,11 @@ std::int64_t read_compute_capability(Fields& fields, std::int64_t otherwise) {
   const double number = value ? value->as_number().value_or(0) : 0;
   const bool is_dotted =
       number >= 1 && number < 100 && (number < 10 || number != std::floor(number));
-  if (!value || !is_dotted) return fields.integer(kKey, {.min = 10, .max = 999}, otherwise);
+  if (!is_dotted) {
+    // 10.0 and 12.0 are integers too, and cannot mean sm_10 or sm_12, which no framework supports.
+    const std::int64_t stated = fields.integer(kKey, {.min = 10, .max = 999}, otherwise);
+    return stated < 20 ? 10 * stated : stated;
+  }
   fields.child(kKey);  // Mark the key as known.
   fields.reject(kKey, "= " + value->excerpt() + " must be 10 * major + minor; write " +
                           std::to_string(std::llround(number * 10)));

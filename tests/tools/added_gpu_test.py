@@ -147,6 +147,11 @@ class InconsistentFiles(WithAHome):
             file = self.add_device({**DEVICE, "compute_capability": value})
             self.assertIn(fix, self.said(f"check {file}", 3))
 
+    def test_a_compute_capability_of_ten_point_zero_is_sm_100(self) -> None:
+        # NCCL has no LL128 below sm_70, and otherwise chooses it for this size.
+        self.add_device({**DEVICE, "compute_capability": 10.0})
+        self.assertIn("LL128", self.said("collective falcon-pod --gpus 16 --op all_gather --min 16M --max 16M"))
+
 
 class OtherGpus(WithAHome):
     def test_a_shipped_gpu_keeps_its_alias(self) -> None:
