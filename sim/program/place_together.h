@@ -25,7 +25,8 @@ struct JointJob {
 };
 
 /// GPUs 0 .. num_gpus-1. Between two steps of a job the CPU of each of its ranks waits for all of
-/// the rank's streams, as a loop does that reads the loss; ranks do not wait for each other.
+/// the rank's streams, as a loop does that reads the loss; ranks do not wait for each other. A
+/// job begins after its warm-up steps (Block::first and Block::last), at the start of a period.
 JointJob place_together(std::span<const PlacedJob> jobs, Rank num_gpus);
 
 }  // namespace stepcast

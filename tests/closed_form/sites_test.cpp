@@ -83,5 +83,13 @@ TEST(SitesOfARun, PassADelayOnToOnePeerAStep) {
   EXPECT_EQ(late_after(1, ""), 8);
 }
 
+// After the warm-up, sites wait for each other only in the last step of a period.
+TEST(SitesOfARun, ShareAClusterAfterTheirWarmUp) {
+  const std::string post_local =
+      R"(, "sites": 8, "between_sites": {"pattern": "all_reduce", "period": 4, "from_step": 99})";
+  EXPECT_EQ(late_after(3, post_local), 1);
+  EXPECT_EQ(late_after(4, post_local), 8);
+}
+
 }  // namespace
 }  // namespace stepcast
