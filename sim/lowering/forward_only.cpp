@@ -32,6 +32,7 @@ Plan forward_first(Plan plan) {
 }
 
 Job forward_only(Job job, std::uint32_t microbatches) {
+  job.steps_overlap = false;  // No earlier step hides the time to fill the pipeline.
   for (Program& program : job.programs) {
     const auto begins_backward = [&](const Call& call) {
       const std::string& name = program.blocks[call.block].name;

@@ -628,6 +628,13 @@ TEST(OptionPairs, ForwardOnlyPassesIgnoreAScheduleFile) {
   EXPECT_EQ(find_schedule(forward_first({.pp = 2, .stages = stages})).name, "gpipe");
 }
 
+TEST(OptionPairs, ForwardOnlyPassesFillThePipelineDespitePostValidation) {
+  const JobCase input{.plan = R"("pp": 2, "schedule": "gpipe", "post_validation": true)"};
+  const Job job = build_programs(input.scenario());
+  EXPECT_TRUE(job.steps_overlap);
+  EXPECT_FALSE(forward_only(job, 1).steps_overlap);
+}
+
 TEST(OptionPairs, PowerSgdUsesTf32WhereTrainingDoes) {
   const JobCase input{.plan = R"("dp": 2, "gradient_compression": {"method": "power_sgd"})",
                       .training = R"("precision": "tf32")"};
