@@ -57,6 +57,7 @@ const NetworkKind& network_kind_of(const Topology& topology) {
 const NetworkKind& network_kind_of(const std::string& network_profile, bool is_hashed) {
   if (network_profile == "nccl-tcp") return *find_network_kind("tcp");
   if (is_hashed) return kNetworkKinds[1];
+  if (network_profile == "nccl-efa") return *find_network_kind("efa");
   return kNetworkKinds[network_profile.find(kRoceMark) != std::string::npos ? 2 : 0];
 }
 

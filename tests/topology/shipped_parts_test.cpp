@@ -81,6 +81,11 @@ TEST(ShippedParts, HaveANicAndOneUsualSwitchForEachNetworkAndSpeed) {
   }
 }
 
+TEST(NetworkKinds, AreRecognizedFromTheSettingsThatTheyImply) {
+  for (const NetworkKind& kind : network_kinds())
+    EXPECT_EQ(network_kind_of(std::string(kind.profile), kind.queue_pairs > 0).label, kind.label);
+}
+
 TEST(ShippedParts, AreChosenForALongerReachOnlyWhereItIsNeeded) {
   const auto module = [](double length_m, double gigabits, std::int64_t links) {
     return choose_transceiver({}, Medium::kSingleMode, length_m, link_gigabits(gigabits), links)
