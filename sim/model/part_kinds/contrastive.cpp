@@ -66,20 +66,15 @@ void add_search_for_partners(GraphBuilder& graph, const std::string& name, Tenso
   const Layout x = Layout::dense(rows, width), w = Layout::dense(pairs, width),
                y = Layout::dense(rows, pairs);
   const TensorId logits = graph.activation(name, rows * pairs);
-  const Dtype dtype = graph.product_dtype();
-  graph.add(
-      {.name = name,
-       .inputs = {own, others},
-       .outputs = {logits},
-       .saved = {own, others},
-       .forward =
-           {{.kernel = {.kind = kGemmForward, .dtype = dtype, .dims = {rows, pairs, width, 1}},
-             .operands = {value(own, x), value(others, w), absent(), value(logits, y), absent()}}},
-       .backward = {
-           {.kernel = {.kind = kGemmDgrad, .dtype = dtype, .dims = {rows, width, pairs, 1}},
-            .operands = {gradient(logits, y), value(others, w), gradient(own, x)}},
-           {.kernel = {.kind = kGemmWgrad, .dtype = dtype, .dims = {width, pairs, rows, 1}},
-            .operands = {value(own, x), gradient(logits, y), gradient(others, w), absent()}}}});
+  Operator op{.name = name, .inputs = {own, others}, .outputs = {logits}, .saved = {own, others}};
+  op.forward = {
+      kernel_call(graph, kGemmForward, {rows, pairs, width, 1},
+                  {value(own, x), value(others, w), absent(), value(logits, y), absent()})};
+  op.backward = {kernel_call(graph, kGemmDgrad, {rows, width, pairs, 1},
+                             {gradient(logits, y), value(others, w), gradient(own, x)}),
+                 kernel_call(graph, kGemmWgrad, {width, pairs, rows, 1},
+                             {value(own, x), gradient(logits, y), gradient(others, w), absent()})};
+  graph.add(std::move(op));
   add_loss_of_classes(graph, logits, 1, pairs);
 }
 
