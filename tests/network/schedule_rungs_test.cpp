@@ -157,6 +157,16 @@ TEST(ScheduleRungs, AloneTheyTakeWhatTheirChunksTake) {
   }
 }
 
+TEST(ScheduledWays, PatFollowsItsCalibrationChunkByChunk) {
+  const Fabric fabric(nvswitch_cluster({.nodes = 7}), 56);
+  NetworkProfile profile = forced(CollectiveKind::kAllGather, Algorithm::kPat);
+  const std::vector<LaunchedCollective> launch{
+      {gpus(7, 8), CollectiveKind::kAllGather, Bytes(8'000'000'000)}};
+  const double before = messages(fabric, profile, launch)[0];
+  profile.corrections = {{"all_gather", 7, 7, {8, 16'000'000'000}, {2, 2}}};
+  EXPECT_NEAR(messages(fabric, profile, launch)[0] / before, 2, 0.01);
+}
+
 TEST(ScheduledWays, AreTakenOnlyWhenAskedFor) {
   const Fabric fabric(nvswitch_cluster({.nodes = 2}), 16);
   const std::vector<ScheduledWay> ways{{CollectiveKind::kAllReduce, Algorithm::kHierarchical}};

@@ -125,6 +125,13 @@ class ChunkPlanner {
     times_.emplace(platform_, plan_.connections);
   }
 
+  /// Returns the calibrated ratio of the measured time to the profile's formula.
+  double correction() const {
+    return calibrated_figure(profile_, name_of(kind_), group_.num_ranks(), group_.num_nodes(),
+                             size_)
+        .factor;
+  }
+
   /// Returns the software's timing. The arguments are the bytes to which the profile's formula
   /// relates the bandwidths inside and between nodes.
   CollectiveTiming software(double intra_bytes, double inter_bytes) const {
@@ -134,9 +141,7 @@ class ChunkPlanner {
             : timing_of(group_.with_bandwidths(bytes_per_second(intra_bytes, times_->intra()),
                                                bytes_per_second(inter_bytes, times_->inter())),
                         profile_, kind_, bytes_, algorithm_, protocol_);
-    const double factor =
-        calibrated_figure(profile_, name_of(kind_), group_.num_ranks(), group_.num_nodes(), size_)
-            .factor;
+    const double factor = correction();
     for (double* const part : {&timing.first, &timing.hops, &timing.transfer}) *part *= factor;
     return timing;
   }
@@ -311,7 +316,7 @@ class ChunkPlanner {
     const auto ranks = static_cast<std::uint32_t>(group_.num_ranks());
     const CollectiveSchedule schedule =
         kind_ == CollectiveKind::kAllGather ? pat_all_gather(ranks) : pat_reduce_scatter(ranks);
-    plan_schedule(schedule, kPatShareOfRing);
+    plan_schedule(schedule, kPatShareOfRing / correction());
     const double sent = bytes_ * (ranks - 1) / ranks;
     const CollectiveTiming timing = software(sent, sent);
     const double waits = num_steps(schedule) * plan_.connections.front().hop;
