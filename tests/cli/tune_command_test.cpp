@@ -52,6 +52,24 @@ TEST(TuneCommand, SaysThatEveryTrialDiverged) {
   EXPECT_EQ(tune("live-tiny-1", {"--live", "--vary", "learning_rate=fast"}).exit_code, 2);
 }
 
+/// The scenario has dp = 2 on two ranks, so tp = 2 leaves dp = 1, unless the user insists.
+TEST(TuneCommand, DerivesDpAgainForEachDegree) {
+  const auto refuses = [](std::vector<std::string> options) {
+    options.insert(options.end(), {"--vary", "plan.tp=1,2"});
+    const ProgramRun run = tune("live-tiny-dp2", options);
+    EXPECT_EQ(run.exit_code, 0) << run.err;
+    return run.out.find("must be num_gpus") != std::string::npos;
+  };
+  EXPECT_FALSE(refuses({}));
+  EXPECT_TRUE(refuses({"--set", "plan.dp=2"}));
+}
+
+TEST(TuneCommand, NamesAChangedScenarioInOneLine) {
+  const ProgramRun run = tune("live-tiny-1", {"--live", "--vary", "learning_rate=1e-3", "--steps",
+                                              "1", "--set", "name=mine"});
+  EXPECT_TRUE(run.out.starts_with("mine, trained on ")) << run.out << run.err;
+}
+
 TEST(TuneCommand, PredictsWhatEachValueCosts) {
   const ProgramRun run =
       tune("opendiloco-1.1b-32xh100", {"--vary", "plan.between_sites.period=100,400,500"});

@@ -5,6 +5,7 @@
 #include "sim/apps/choose/study/tuning.h"
 #include "sim/apps/html/pages/fabrics_page.h"
 #include "sim/base/output/output_path.h"
+#include "sim/base/plain_text.h"
 #include "sim/report/evidence_report.h"
 #include "tools/cli/capture/script_tuning.h"
 #include "tools/cli/commands.h"
@@ -42,19 +43,33 @@ void add_next_step(Document& document, const Tuning& tuning, const Workload& wor
   add_next_command(document, "Predict it", std::move(words), "--verbose");
 }
 
+/// Returns whether plan.dp must be derived again. As with --set, that is so if a field changes the
+/// other degrees or the number of GPUs, unless the user has set plan.dp.
+bool outdates_dp(const std::vector<TunedField>& fields, const ScenarioSource& source,
+                 const Library& library) {
+  Changes varied;
+  for (const TunedField& field : fields)
+    if (is_listed(field.name, "plan.tp plan.pp plan.cp plan.dp num_gpus"))
+      varied.push_back(field.name + "=1");
+  varied = changed_source(source.as_argument(library), library, varied).changes;
+  return value_set(varied, "plan.dp") == "null" && !overrides_any(source.changes, "plan.dp");
+}
+
 int tune_command(const TuneArguments& arguments, const Options& flags) {
   std::vector<TunedField> fields;
   for (const std::string& text : arguments.vary) fields.push_back(read_tuned_field(text));
   const Library library = find_library();
   LiveTuning live = arguments.live;
-  const Workload workload = arguments.job.workload(library);
+  Workload workload = arguments.job.workload(library);
   warn_of_flags("--tokens --epochs --allowance", "a comparison of values", flags);
   if (workload.kind() == WorkloadKind::kRl)
     throw Error(ErrorKind::kUnsupported,
                 "tune is not supported for RL; `stepcast search` chooses its settings");
   // The names of a capture may be arguments of its script.
-  if (workload.kind() == WorkloadKind::kDescribed)
+  if (workload.kind() == WorkloadKind::kDescribed) {
     for (TunedField& field : fields) field.name = field_meant_by(field.name);
+    if (outdates_dp(fields, workload.source(), library)) workload = workload.with({"plan.dp=null"});
+  }
   live.scenario = workload.source().as_argument(library);
   if (arguments.trains) {
     live.fields = std::move(fields);

@@ -121,7 +121,8 @@ std::string trials_table(const TrialSearch& search, const std::vector<LiveTrial>
   }
   const int column = static_cast<int>(width);
   std::string text =
-      search.scenario + ", trained on " + device + ", seed " + std::to_string(search.seed) +
+      trials.front().scenario.name + ", trained on " + device + ", seed " +
+      std::to_string(search.seed) +
       "\nlosses on held-out data, after as many tokens as the given number of scenario steps\n\n" +
       printed("  %-*s", column, "trial");
   for (const std::int64_t steps : lengths) text += printed(" %11s", counted(steps, "step").c_str());
