@@ -65,6 +65,10 @@ TEST(TopologyCommand, PrintsATableOfTheWholeClusterByDefault) {
   EXPECT_NE(ran.out.find("route from GPU 0 to GPU 9215"), std::string::npos) << ran.out;
 }
 
+TEST(TopologyCommand, ShowsNoRouteFromAGpuToItself) {
+  EXPECT_EQ(run({"dgx-h100", "--gpus", "1"}).out.find("no link"), std::string::npos);
+}
+
 TEST(TopologyCommand, CountsUnlikeDevicesApart) {
   EXPECT_EQ(
       run({"a100-and-h100"}).out.find("a100-and-h100: 32 x A100-SXM-80GB and 32 x H100-SXM-80GB\n"),

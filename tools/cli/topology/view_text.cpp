@@ -134,6 +134,7 @@ std::string upkeep_text(const TopologyView& view) {
 }
 
 std::string route_text(const ShownRoute& route) {
+  if (route.from == route.to) return "";
   std::string text = printed("\n  route from GPU %lld to GPU %lld",
                              static_cast<long long>(route.from), static_cast<long long>(route.to));
   text += route.hops.empty() ? ": no link\n" : ", at most " + to_text(route.slowest()) + "\n";
@@ -159,13 +160,12 @@ std::string parts_list_text(const PartsList& parts) {
 std::string view_text(const TopologyView& view) {
   const NetworkSurvey& survey = view.survey;
   const std::int64_t sharing = survey.topology.ranks_per_gpu;
-  const bool has_one_gpu = survey.report.gpus == 1;
   return cluster_heading(survey.topology, survey.report.gpus) + parts_warnings_text(survey.parts) +
          counts_text(view, sharing) + links_text(survey.report) + levels_text(survey.levels) +
          (survey.parts.lines.empty() ? "" : "\n" + parts_list_text(survey.parts)) +
-         (has_one_gpu ? "\n" : bisection_text(view)) + gear_text(view) +
+         (survey.report.gpus == 1 ? "\n" : bisection_text(view)) + gear_text(view) +
          price_facts_text(survey.topology, survey.report.gpus) + upkeep_text(view) +
-         (has_one_gpu ? "" : route_text(view.route));
+         route_text(view.route);
 }
 
 std::string parts_only_text(const Topology& topology, std::int64_t gpus, const PartsList& parts) {
