@@ -319,7 +319,7 @@ class Quick(Fakes):
         self.assertEqual(self.rows()["tests of the kernels"]["verdict"], "pass")
 
     def test_the_report_has_the_failure_but_identifies_nobody(self):
-        private = [socket.gethostname(), "alice", "/mnt/people/a1", str(self.root), "10.2.3.4",
+        private = [socket.gethostname(), "alice", "/mnt/people/a1", str(self.root), "10.2.3.4", "fd00::12",
                    "GPU-0b7e3c1a-52f0-4d6e-9a41-7c2d9e8f1a35"]
         said = "first line\n" + " and ".join(private) + ": NCCL: unhandled system error"
         code, out, err = self.run_check("--quick", FAKE=json.dumps({"live-tiny-dp2": [7, said]}), FAKE_GPUS="2",

@@ -47,7 +47,7 @@ def anonymous(text: str, folders: dict[pathlib.Path, str]) -> str:
 def without_addresses(log: str) -> str:
     """Hides the IP addresses in NCCL's messages. Use it only on logs, since version numbers would match too."""
     log = re.sub(r"\b\d{1,3}(\.\d{1,3}){3}\b", "<address>", log)
-    return re.sub(r"\b[0-9a-f]{4}(::?[0-9a-f]{1,4}){3,7}\b", "<address>", log)
+    return re.sub(r"\b[0-9a-f]{4}(?=[0-9a-f:]*::|(:[0-9a-f]+){3})(::?[0-9a-f]{1,4}){1,7}\b", "<address>", log)
 
 
 def first_match(file: str, pattern: str) -> str:
