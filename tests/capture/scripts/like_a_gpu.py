@@ -1,4 +1,5 @@
 """Checks that small operations behave as on a GPU, or leave their results unknown. masks.py runs them on two ranks."""
+import copy
 import io
 import math
 import runpy
@@ -235,6 +236,38 @@ def check_attributes_of_a_moved_weight():
     layer = torch.nn.Linear(2, 2)
     layer.weight.lr_scale = 3
     assert vars(layer.cuda().cpu().weight) == {"lr_scale": 3} and layer.cuda().weight.lr_scale == 3
+
+
+def check_tied_weights_from_the_meta_device():
+    # Module._apply() makes a new parameter for each use of a meta tensor, but moves a CPU tensor in place.
+    for device, count in (("meta", 2), ("cpu", 1)):
+        pair = torch.nn.Sequential(*(torch.nn.Linear(2, 2, False, device) for _ in range(2)))
+        pair[1].weight = pair[0].weight
+        assert [weight.is_cuda for weight in pair.to_empty(device="cuda").parameters()] == [True] * count
+
+
+def check_swapped_tensors():
+    a, b = zeros(), zeros()[:3] + 1
+    torch.utils.swap_tensors(a, b)
+    assert (a.tolist(), b.tolist()) == ([1] * 3, [0] * 4)
+
+
+def check_copied_tensor():
+    leaf = torch.ones(2, device="cuda", requires_grad=True)
+    leaf.grad, leaf.scale = leaf.detach() * 2, 3
+    copied = copy.deepcopy(leaf)
+    assert copied.scale == 3 and copied.grad.tolist() == [2, 2] and copied.grad is not leaf.grad
+
+
+def check_copied_generator():
+    generator = torch.Generator(device=0).manual_seed(5).set_offset(8)
+    copies = [generator, generator.clone_state(), copy.deepcopy(generator)]
+    assert {(each.device.type, each.initial_seed(), each.get_offset()) for each in copies} == {("cuda", 5, 8)}
+
+
+def check_structured_answers():
+    assert torch.cuda.memory_stats_as_nested_dict()["allocated_bytes"]["all"]["peak"] == 0
+    assert torch.cuda.cudart().cudaProfilerStart() == torch.cuda.cudart().cudaError.success
 
 
 def check_second_move_to_a_gpu():

@@ -2,9 +2,11 @@
 Queries return constants, and unsupported features, such as custom allocators, stop the capture with an error."""
 from __future__ import annotations
 
+import collections
 import contextlib
 import os
 import struct
+import types
 from collections.abc import Callable, Iterator
 from typing import Any, NoReturn
 
@@ -21,14 +23,20 @@ from stepcast_capture.values import tensors_in
 
 SENSORS = {"power_draw": nvml.SENSORS["PowerUsage"], "temperature": nvml.SENSORS["Temperature"],
            "clock_rate": nvml.SENSORS["ClockInfo"], "memory_usage": 0, "device_memory_used": 0}
+# The layout of memory_stats_as_nested_dict(), with zeros as in memory_stats().
+NESTED_STATS = {
+    **dict.fromkeys("num_alloc_retries num_ooms num_sync_all_streams num_device_alloc num_device_free".split(), 0),
+    **dict.fromkeys("allocation segment active inactive_split allocated_bytes reserved_bytes active_bytes "
+                    "inactive_split_bytes requested_bytes".split(),
+                    dict.fromkeys(("all", "small_pool", "large_pool"), collections.defaultdict(int)))}
 ANSWERS: dict[str, Any] = {
     **dict.fromkeys("reset_accumulated_host_memory_stats reset_peak_host_memory_stats "
                     "reset_max_memory_cached check_error _record_memory_history _dump_snapshot".split()),
     **dict.fromkeys("memory_cached max_memory_cached get_sync_debug_mode current_blas_handle "
                     "current_solver_handle".split(), 0),
     "can_device_access_peer": True, "get_allocator_backend": "native", "get_per_process_memory_fraction": 1.0,
-    "list_gpu_processes": "", "memory_snapshot": [], "memory_stats_as_nested_dict": {}, "host_memory_stats": {},
-    "host_memory_stats_as_nested_dict": {}, "graph_pool_handle": (0, 0)}
+    "list_gpu_processes": "", "memory_snapshot": [], "memory_stats_as_nested_dict": NESTED_STATS,
+    "host_memory_stats": {}, "host_memory_stats_as_nested_dict": {}, "graph_pool_handle": (0, 0)}
 NO_ALLOCATOR = "leave the memory to PyTorch's allocator"
 REFUSED = {"caching_allocator_alloc": NO_ALLOCATOR, "caching_allocator_delete": NO_ALLOCATOR,
            "change_current_allocator": NO_ALLOCATOR, "CUDAPluggableAllocator": NO_ALLOCATOR, "MemPool": NO_ALLOCATOR,
@@ -38,6 +46,7 @@ REFUSED = {"caching_allocator_alloc": NO_ALLOCATOR, "caching_allocator_delete": 
 
 class _Runtime:
     """Stands in for torch.cuda.cudart(), with which scripts start a profiler or pin memory."""
+    cudaError = types.SimpleNamespace(success=0)
 
     def __getattr__(self, name: str) -> Callable[..., int]:
         if not name.startswith("cuda"):
@@ -55,7 +64,7 @@ class Generator(torch._C.Generator, metaclass=_AnyGenerator):
     seed of that class is the offset plus a hash of the seed. KnownValues increments it at each draw."""
 
     def __new__(cls, device: Any = "cpu") -> Any:
-        is_for_gpu = torch.device(device or "cpu").type == "cuda"
+        is_for_gpu = isinstance(device, int) or torch.device(device or "cpu").type == "cuda"
         return super().__new__(cls, "cpu").manual_seed(0) if is_for_gpu else torch._C.Generator(device or "cpu")
 
     device = property(lambda self: torch.device("cuda", 0))
@@ -70,15 +79,29 @@ class Generator(torch._C.Generator, metaclass=_AnyGenerator):
 
     seed = initial_seed  # A random seed would make two captures differ.
 
+    def get_offset(self) -> int:
+        return int(super().initial_seed() - self._origin)
+
+    def set_offset(self, offset: int) -> Any:
+        return super().manual_seed(self._origin + offset)
+
     def get_state(self) -> Any:
-        state = struct.pack("Qq", self._seed, super().initial_seed() - self._origin)
-        return torch.frombuffer(bytearray(state), dtype=torch.uint8)
+        return torch.frombuffer(bytearray(struct.pack("Qq", self._seed, self.get_offset())), dtype=torch.uint8)
 
     def set_state(self, new_state: Any) -> Any:
         with _disable_current_modes():
             seed, offset = struct.unpack("Qq", bytes(stand_in.gpu.values.get(new_state).tolist()[-16:]))
-        self.manual_seed(seed)
-        return super().manual_seed(self._origin + offset)
+        return self.manual_seed(seed).set_offset(offset)
+
+    def clone_state(self) -> Any:
+        return _generator_at(self._seed, self.get_offset())
+
+    def __reduce__(self) -> Any:
+        return _generator_at, (self._seed, self.get_offset())
+
+
+def _generator_at(seed: int, offset: int) -> Any:
+    return Generator("cuda").manual_seed(seed).set_offset(offset)
 
 
 def _refusing(name: str, original: Any) -> Any:

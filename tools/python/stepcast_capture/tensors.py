@@ -1,9 +1,11 @@
 """Makes fake tensors behave as plain ones where PyTorch treats a subclass differently, or bypasses the dispatcher."""
 from __future__ import annotations
 
+import contextlib
+import copy
 import copyreg
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from types import ModuleType
 from typing import Any
 
@@ -62,6 +64,23 @@ def _swap(a: Tensor, b: Tensor) -> None:
     torch._C._swap_tensor_impl(a, b)
 
 
+def _own_attributes(tensor: Tensor) -> dict[str, Any]:
+    """Returns the attributes that the script has set on `tensor`, without those of a FakeTensor itself."""
+    internal = {*vars(tensor.detach()), "_is_param"}
+    return {name: member for name, member in vars(tensor).items() if name not in internal}
+
+
+@contextlib.contextmanager
+def _without_swapping() -> Iterator[None]:
+    """Restores PyTorch's default, under which a module does not swap its parameters to convert them."""
+    swaps = torch.__future__.get_swap_module_params_on_conversion()
+    torch.__future__.set_swap_module_params_on_conversion(False)
+    try:
+        yield
+    finally:
+        torch.__future__.set_swap_module_params_on_conversion(swaps)
+
+
 def _move_in_place() -> None:
     """Makes a parameter keep its identity when it moves to the fake GPU, as on a real one. Tied weights and optimizers
     rely on that."""
@@ -74,8 +93,7 @@ def _move_in_place() -> None:
         is_parameter = isinstance(tensor, torch.nn.Parameter)
         moved = torch.nn.Parameter(value, tensor.requires_grad) if is_parameter else \
             value.detach().requires_grad_(tensor.requires_grad)
-        internal = {*vars(tensor.detach()), "_is_param"}  # the attributes of a FakeTensor itself
-        own = {name: member for name, member in vars(tensor).items() if name not in internal}
+        own = _own_attributes(tensor)
         own.update({name: hooks for name in HOOKS if (hooks := getattr(tensor, name))})
         _swap(tensor, moved)
         for name, member in own.items():
@@ -89,12 +107,22 @@ def _move_in_place() -> None:
         if is_lazy(old):  # A lazy parameter has no data yet. Remember the target, and move it when it is materialized.
             old.__dict__[LAZY_TARGET] = new.device, new.dtype
         elif is_fake(old) and is_fake(new):
+            held = old.data
             assign(old, new)
+            if not sys._getframe(2).f_globals["__name__"].startswith("torch."):  # PyTorch discards `new`.
+                assign(new, held)
         elif isinstance(old, torch.nn.Parameter) and {type(old), type(new)} <= {torch.nn.Parameter, FakeTensor} and \
                 not old.is_meta and not new.is_meta:
             set_data(old, new.detach())
         else:
             _swap(old, new)
+
+    @replaces(torch.nn.Module, "to_empty")
+    def leave_meta_device(call: Call, self: Any, recurse: bool) -> Any:
+        """Parameters on the meta device are replaced, as on a real GPU, which unties tied weights."""
+        is_meta = all(weight.is_meta for weight in self.parameters(recurse))
+        with _without_swapping() if is_meta else contextlib.nullcontext():
+            return call()
 
     @replaces(UninitializedTensorMixin, "materialize")
     def materialize_and_move(call: Call, self: Tensor) -> None:
@@ -134,12 +162,8 @@ def _accept_replaced_shards(fsdp: ModuleType) -> None:
     under PyTorch's default of not swapping parameters."""
     @replaces(fsdp.FSDPParam, "reset_sharded_param")
     def reset_without_swapping(call: Call) -> None:
-        swaps = torch.__future__.get_swap_module_params_on_conversion()
-        torch.__future__.set_swap_module_params_on_conversion(False)
-        try:
+        with _without_swapping():
             call()
-        finally:
-            torch.__future__.set_swap_module_params_on_conversion(swaps)
 
 
 def _read_through_the_mode(gpu: FakeGpu) -> None:
@@ -177,9 +201,13 @@ def _read_through_the_mode(gpu: FakeGpu) -> None:
         return tensor.view_as(tensor)
 
     def deep_copy(tensor: Tensor, memo: dict[int, Any]) -> Tensor:
-        copy = tensor.detach().clone().requires_grad_(tensor.requires_grad)
-        is_parameter = isinstance(tensor, torch.nn.Parameter)
-        return memo.setdefault(id(tensor), torch.nn.Parameter(copy, copy.requires_grad) if is_parameter else copy)
+        clone = tensor.detach().clone().requires_grad_(tensor.requires_grad)
+        if isinstance(tensor, torch.nn.Parameter):  # A parameter's copy has neither its gradient nor its attributes.
+            return memo.setdefault(id(tensor), torch.nn.Parameter(clone, clone.requires_grad))
+        memo[id(tensor)] = clone
+        vars(clone).update(copy.deepcopy(_own_attributes(tensor), memo))
+        clone.grad = copy.deepcopy(tensor.grad, memo) if tensor.is_leaf else None
+        return clone
 
     def address(tensor: Tensor) -> int:
         return int((tensor.untyped_storage()._cdata << 9) + tensor.storage_offset() * tensor.element_size())
