@@ -1,7 +1,8 @@
 #include "kernels/runtime/ranks/element.h"
 
 #include <algorithm>
-#include <string>
+#include <functional>
+#include <type_traits>
 
 #include "kernels/shapes/element.h"
 #include "sim/base/error.h"
@@ -15,25 +16,16 @@ void combine_as(ReduceOp reduce, const std::byte* a_bytes, const std::byte* b_by
   const auto* a = reinterpret_cast<const T*>(a_bytes);
   const auto* b = reinterpret_cast<const T*>(b_bytes);
   auto* out = reinterpret_cast<T*>(out_bytes);
-  if (reduce == ReduceOp::kSum) {
-    for (std::size_t i = 0; i < count; ++i) out[i] = a[i] + b[i];
-  } else {
-    for (std::size_t i = 0; i < count; ++i) out[i] = std::max(a[i], b[i]);
-  }
-}
-
-/// T is Bf16 or Fp16: arithmetic is fp32, each result is rounded.
-template <typename T>
-void combine_halves(ReduceOp reduce, const std::byte* a_bytes, const std::byte* b_bytes,
-                    std::byte* out_bytes, std::size_t count) {
-  const auto* a = reinterpret_cast<const T*>(a_bytes);
-  const auto* b = reinterpret_cast<const T*>(b_bytes);
-  auto* out = reinterpret_cast<T*>(out_bytes);
-  if (reduce == ReduceOp::kSum) {
-    for (std::size_t i = 0; i < count; ++i) store(out[i], widened(a[i]) + widened(b[i]));
-  } else {
-    for (std::size_t i = 0; i < count; ++i) store(out[i], std::max(widened(a[i]), widened(b[i])));
-  }
+  const auto apply = [&](auto operation) {
+    for (std::size_t i = 0; i < count; ++i) {
+      if constexpr (std::is_arithmetic_v<T>)
+        out[i] = operation(a[i], b[i]);
+      else  // Bf16 and Fp16 are combined in fp32, and each result is rounded.
+        store(out[i], operation(widened(a[i]), widened(b[i])));
+    }
+  };
+  if (reduce == ReduceOp::kSum) return apply(std::plus{});
+  apply([](auto x, auto y) { return std::max(x, y); });
 }
 
 }  // namespace
@@ -62,9 +54,9 @@ void combine(Element element, ReduceOp reduce, const std::byte* a, const std::by
     case Element::kFp32:
       return combine_as<float>(reduce, a, b, out, count);
     case Element::kFp16:
-      return combine_halves<Fp16>(reduce, a, b, out, count);
+      return combine_as<Fp16>(reduce, a, b, out, count);
     case Element::kBf16:
-      return combine_halves<Bf16>(reduce, a, b, out, count);
+      return combine_as<Bf16>(reduce, a, b, out, count);
     case Element::kInt64:
       return combine_as<std::int64_t>(reduce, a, b, out, count);
     case Element::kInt32:
