@@ -34,7 +34,29 @@ LinkWeights added_up(std::initializer_list<std::span<const LinkWeight>> lists) {
 
 }  // namespace
 
-bool is_inter_node(LinkKind kind) { return kind >= LinkKind::kSlotUp; }
+bool is_inter_node(LinkKind kind) {
+  switch (kind) {
+    case LinkKind::kGpuUp:
+    case LinkKind::kGpuDown:
+    case LinkKind::kMesh:
+    case LinkKind::kBoardUp:
+    case LinkKind::kBoardDown:
+    case LinkKind::kHost:
+      return false;
+    case LinkKind::kSlotUp:
+    case LinkKind::kSlotDown:
+    case LinkKind::kNicUp:
+    case LinkKind::kNicDown:
+    case LinkKind::kLeafUp:
+    case LinkKind::kLeafDown:
+    case LinkKind::kSpineUp:
+    case LinkKind::kSpineDown:
+    case LinkKind::kPeer:
+    case LinkKind::kWan:
+      return true;
+  }
+  return false;
+}
 
 [[gnu::flatten]] Seconds LinkCounter::add_route(std::uint32_t from, std::uint32_t to,
                                                 std::uint32_t times) {
