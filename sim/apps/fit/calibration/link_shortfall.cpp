@@ -20,6 +20,9 @@ constexpr double kSickFrom = 1.6;
 /// Only messages of at least this many bytes show the bandwidth; latency can dominate smaller ones.
 constexpr std::int64_t kLargeMessage = 16 << 20;
 
+constexpr std::string_view kSlowNetworkCauses =
+    "Usual causes: NCCL uses sockets or too few NICs (see NET/ with NCCL_DEBUG=INFO), GPUDirect "
+    "RDMA is off, or a link runs below its rate (ibstat)";
 constexpr std::string_view kSlowNodeCauses =
     "Usual causes: peer-to-peer access is off (NCCL_P2P_DISABLE, ACS or an IOMMU), or links are "
     "down or narrow (nvidia-smi topo -m, nvidia-smi nvlink -s)";
@@ -49,6 +52,17 @@ double slowdown_of(const Samples& samples, const NetworkProfile& profile) {
   for (const CollectiveSample* sample : samples)
     ratios.push_back(sample->measured_s() / sample->predicted_s(profile));
   return ratios.empty() ? 1 : median(ratios);
+}
+
+/// Returns the samples that show the links' bandwidth. All-to-all and sends have their own
+/// protocol, and can be slow on healthy links, so they count only if no other collective was timed.
+Samples samples_of_links(const Samples& samples) {
+  Samples chosen = samples;
+  std::erase_if(chosen, [](const CollectiveSample* sample) {
+    return sample->row.op == CollectiveKind::kAllToAll ||
+           sample->row.op == CollectiveKind::kSendRecv;
+  });
+  return chosen.empty() ? samples : chosen;
 }
 
 NetworkProfile with_bandwidth(NetworkProfile profile, bool between_nodes, double share) {
@@ -141,8 +155,9 @@ std::vector<Note> learn_shortfalls(const Samples& samples, NetworkProfile& profi
   for (const bool between_nodes : {false, true}) {
     const Samples large = largest_messages(samples, between_nodes);
     for (const Note& finding : slow_logs(large, profile)) report(finding);
-    if (const double slowdown = slowdown_of(large, profile); slowdown > kSickFrom) {
-      const double share = delivered_share(large, profile, between_nodes);
+    const Samples links = samples_of_links(large);
+    if (const double slowdown = slowdown_of(links, profile); slowdown > kSickFrom) {
+      const double share = delivered_share(links, profile, between_nodes);
       profile = with_bandwidth(profile, between_nodes, share);
       report({.code = "slow_fabric",
               .text = printed("large collectives %s are %s than the topology describes, as if the "

@@ -3,17 +3,12 @@
 // down for all collectives before the fit.
 #pragma once
 
-#include <string_view>
 #include <vector>
 
 #include "sim/apps/fit/validation/collective_samples.h"
 #include "sim/base/messages/note.h"
 
 namespace stepcast {
-
-inline constexpr std::string_view kSlowNetworkCauses =
-    "Usual causes: NCCL uses sockets or too few NICs (see NET/ with NCCL_DEBUG=INFO), GPUDirect "
-    "RDMA is off, or a link runs below its rate (ibstat)";
 
 /// Lowers the intra-node or inter-node bandwidth of `profile` if the large messages in `samples`
 /// are much slower than a healthy network would deliver them. Returns a warning for each slowdown
