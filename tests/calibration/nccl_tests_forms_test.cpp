@@ -156,7 +156,13 @@ TEST(NcclTestsForms, BandwidthsShowWhichOperationRan) {
       << refusal(reduced + gathered, {});
   EXPECT_NE(refusal(gathered, {.op = CollectiveKind::kAllReduce}).find("and not all_reduce"),
             std::string::npos);
-  EXPECT_NE(refusal(reduced, {.ranks = 8, .hosts = 1}).find("no operation among 8 ranks"),
+  EXPECT_NE(refusal(reduced, {.ranks = 32, .hosts = 4}).find("no operation among 32 ranks"),
+            std::string::npos);
+  // --gpus neither removes listed ranks nor joins the groups of NCCL_TESTS_SPLIT.
+  EXPECT_NE(refusal(reduced, {.ranks = 8, .hosts = 1}).find("16 ranks in 1 group"),
+            std::string::npos);
+  EXPECT_NE(refusal(prolog("all_reduce_perf", 4, 2) + kColumns + kRow, {.ranks = 4, .hosts = 2})
+                .find("4 ranks in 2 groups"),
             std::string::npos);
   EXPECT_EQ(refusal(reduced, {}), "");
 }

@@ -76,7 +76,12 @@ RunSize size_of_run(const FoundRun& run, const NcclTestsHints& hints,
   const std::int64_t listed = std::ssize(run.ranks);
   RunSize size{.ranks = hints.ranks.value_or(listed),
                .hosts = hints.hosts.value_or(std::ssize(hosts))};
-  if (listed == 0 || (hints.ranks && hints.hosts)) return size;
+  // --gpus applies to all logs of a command, but must not replace what one of them states.
+  if (hints.ranks && (*hints.ranks < listed || groups.size() > 1))
+    size.missing = "lists " + counted(listed, "rank") + " in " +
+                   counted(std::ssize(groups), "group") + ", which --gpus " +
+                   std::to_string(*hints.ranks) + " does not describe; remove that option";
+  if (listed == 0 || (hints.ranks && hints.hosts) || !size.missing.empty()) return size;
 
   const std::int64_t numbered = std::max(listed, run.ranks.back().number + 1);
   RankRange range = groups.size() > 1 ? RankRange{} : ranks_by_bandwidth(run, op);
@@ -91,7 +96,7 @@ RunSize size_of_run(const FoundRun& run, const NcclTestsHints& hints,
   if (range.most <= listed) return size;
 
   const std::string incomplete = "lists only " + counted(listed, "rank");
-  if (groups.size() > 1 && !hints.ranks) {
+  if (groups.size() > 1) {
     size.missing = incomplete + ", so the groups of NCCL_TESTS_SPLIT are unknown; use the full log";
     return size;
   }
