@@ -30,10 +30,11 @@ VerlSettings settings_of_script(const VerlInput& input) {
 /// Returns the settings of the launch script if a log's `settings` replace them.
 std::optional<VerlSettings> script_beside_log(const VerlInput& input,
                                               const VerlSettings& settings) {
-  if (!settings.is_log() || input.log.empty()) return std::nullopt;
+  if (!settings.is_log() || is_verl_log(input.file)) return std::nullopt;
   try {
     return settings_of_script(input);
-  } catch (const Error&) {
+  } catch (const Error& error) {
+    if (error.kind() == ErrorKind::kUsage) throw;
     return std::nullopt;  // The log has all settings.
   }
 }
@@ -82,6 +83,11 @@ VerlSettings settings_of(const VerlInput& input, std::optional<VerlLog>& log) {
     if (log && log->settings) return *log->settings;
     return settings_of_script(input);
   }
+  for (const auto& [name, value] : input.settings)
+    if (name.find('.') == std::string::npos)
+      throw Error(
+          ErrorKind::kUsage,
+          "--set " + name + ": a log has no variables; an override of verl has a dot in its name");
   log = read_verl_log(input.file);
   if (log->settings) return *log->settings;
   throw Error(ErrorKind::kInput, {{.file = input.file,
@@ -143,19 +149,29 @@ ImportedRun import_verl(VerlInput input, const Library& library) {
   if (script) settings.left_out = script->left_out;
   // Discard the log's measurements if the user's options change the configuration, because they
   // would describe a different run. A script's variables only say how the logged run was started.
-  bool is_changed = changes_logged_gpus(input.options.num_gpus, settings.config) ||
-                    (input.options.mean_length > 0 && log && log->has_lengths());
+  bool is_changed = changes_logged_gpus(input.options.num_gpus, settings.config);
   for (const auto& [key, value] : input.settings) {
-    const bool is_override = key.find('.') != std::string::npos;
-    if (is_override) settings.set(key, value, 0);
-    is_changed |= is_override || !script;
+    if (key.find('.') == std::string::npos) continue;
+    settings.set(key, value, 0);
+    is_changed = true;
   }
-  if (log && settings.is_log() && is_changed && log->steps > 0) {
+  // Without a logged configuration, the options may complete the script, but not the lengths.
+  if (log && log->steps > 0 &&
+      ((settings.is_log() && is_changed) ||
+       (input.options.mean_length > 0 && log->has_lengths()))) {
     log->measured = {};
     leave_out_beside_step(
         settings.left_out,
         "the measured times, because the options describe another run than the logged one");
   }
+  const bool is_supervised = settings.program.find("sft_trainer") != std::string::npos;
+  if (!input.log.empty() && input.log != input.file &&
+      (is_supervised || is_verl_log(input.file) ||
+       (!log->settings && log->steps == 0 && !log->has_lengths())))
+    leave_out_beside_step(settings.left_out,
+                          input.log +
+                              ": --log adds only the configuration or the steps of verl's "
+                              "RL trainer to its script");
   if (log && log->steps > 0 && !log->has_lengths() && input.unlogged_length) {
     if (*input.unlogged_length == 0)
       throw Error(ErrorKind::kInput,
@@ -165,9 +181,8 @@ ImportedRun import_verl(VerlInput input, const Library& library) {
                                "with --response-length"}});
     input.options.mean_length = *input.unlogged_length;
   }
-  ImportedRun run = settings.program.find("sft_trainer") != std::string::npos
-                        ? read_verl_sft(settings, input.options)
-                        : read_verl_rl(settings, log, input.options);
+  ImportedRun run = is_supervised ? read_verl_sft(settings, input.options)
+                                  : read_verl_rl(settings, log, input.options);
   if (script) require_same_run(input, *script, settings);
   require_loadable(run.scenario, input.file, library);
   return run;

@@ -145,11 +145,7 @@ class VerlRlReader : VerlReader {
 
   /// Returns the key whose value counts. verl derives `actual` from `usual` unless the run sets it.
   const char* effective_key(const char* actual, const char* usual) {
-    // A log has both values, so a --set of `usual`, which has no line, must replace both.
-    const bool is_replaced =
-        config_.has(usual) && settings_.is_log() && config_.peek(usual)->line == 0;
-    return is_replaced || !config_.has(actual) || config_.word(actual).starts_with("${") ? usual
-                                                                                         : actual;
+    return !config_.has(actual) || config_.word(actual).starts_with("${") ? usual : actual;
   }
 
   /// verl stops at total_training_steps or after total_epochs, whichever comes first.
@@ -309,6 +305,9 @@ class VerlRlReader : VerlReader {
       rl_.responses.mean = static_cast<double>(options_.mean_length);
     } else if (is_logged) {
       rl_.responses = log->responses;
+      // Responses that a lower limit cut off would now be longer, by an unknown amount.
+      if (rl_.responses.clip_ratio > 0 && static_cast<double>(rl_.responses.longest) < limit)
+        rl_.responses = {.mean = log->responses.mean};
       rl_.responses.max = static_cast<std::int64_t>(limit);
     } else {
       rl_.responses.mean = std::max(limit / 4, 1.0);

@@ -14,6 +14,24 @@ namespace {
 
 constexpr std::string_view kWorkersPrefix = "actor_rollout_ref.";
 
+/// Pairs of a key and the keys whose default verl takes from it.
+constexpr std::pair<std::string_view, std::string_view> kDerivedVerlKeys[] = {
+    {"data.train_batch_size", "data.gen_batch_size"},
+    {"data.max_prompt_length", "rollout.prompt_length"},
+    {"data.max_response_length", "rollout.response_length"},
+    {"model.use_remove_padding", "actor.use_remove_padding"},
+    {"actor.use_dynamic_bsz", "*.log_prob_use_dynamic_bsz"},
+    {"actor.ppo_max_token_len_per_gpu", "*.log_prob_max_token_len_per_gpu"},
+    {"actor.ulysses_sequence_parallel_size", "ref.ulysses_sequence_parallel_size"}};
+
+/// Returns whether `logged` may be a copy that verl made of the setting `source`.
+bool is_derived_from(const Flag& logged, const Flag& source) {
+  return logged.line > 0 && logged.values == source.values &&
+         std::ranges::any_of(kDerivedVerlKeys, [&](const auto& keys) {
+           return keys.first == source.name && is_listed(logged.name, keys.second);
+         });
+}
+
 bool is_verl_program(const std::string& word) {
   return word.find('=') == std::string::npos &&
          is_listed(
@@ -160,13 +178,18 @@ void VerlSettings::set(std::string key, std::string value, int line) {
       (value.front() == '"' || value.front() == '\''))
     value = value.substr(1, value.size() - 2);
   if (is_one_of(lower_case(value), {"true", "false", "null"})) value = lower_case(value);
-  if (!is_one_of(value, {"null", "None", ""}))
-    return config.add(
-        {.name = key, .values = {std::move(value)}, .line = line, .written_as = written});
-  if (config.peek(key) == nullptr) return;
-  std::vector<Flag> others = config.all();
-  std::erase_if(others, [&](const Flag& flag) { return flag.name == key; });
-  config = Config(FlagList(config.file(), std::move(others)));
+  const bool is_null = is_one_of(value, {"null", "None", ""});
+  // A log also has the values that verl derives from this key. A --set, which has no line, must
+  // remove them, so that they follow the new value.
+  if (const Flag* const old = config.peek(key); old != nullptr && (is_null || line == 0)) {
+    std::vector<Flag> others = config.all();
+    std::erase_if(others, [&](const Flag& flag) {
+      return flag.name == key || (is_log() && is_derived_from(flag, *old));
+    });
+    config = Config(FlagList(config.file(), std::move(others)));
+  }
+  if (!is_null)
+    config.add({.name = key, .values = {std::move(value)}, .line = line, .written_as = written});
 }
 
 bool is_verl_script(const std::string& text) {
