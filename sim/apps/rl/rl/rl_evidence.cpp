@@ -87,7 +87,8 @@ RlObservation observation_of(const RlScenario& scenario, const ByPhase<Seconds>&
   // Asynchronous generation overlaps training. A time that fits into the step after training is
   // therefore only the wait for it. The tolerance allows for each time being a separate median.
   constexpr double kTolerance = 1.05;
-  const Seconds training = measured.log_probs + measured.reference + measured.update;
+  const Seconds training =
+      simulated[kReward] + measured.log_probs + measured.reference + measured.update;
   if (scenario.rl.staleness > 0 && training + measured.generation < measured.step_time * kTolerance)
     measured.generation = Seconds(0);
   ByPhase<Seconds> times = {measured.weight_sync, measured.generation, simulated[kReward],

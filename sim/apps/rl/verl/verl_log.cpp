@@ -116,9 +116,10 @@ class StepLines {
     const bool pauses = line.has("timing_s/testing") || line.has("timing_s/save_checkpoint");
     for (const char* const key :
          {"timing_s/step", "timing_s/gen", "timing_s/reshard", "timing_s/update_weights",
-          "timing_s/generate_async", "timing_s/sync_rollout_weights", "timing_s/reward",
-          "timing_s/old_log_prob", "timing_s/ref", "timing_s/update_actor", "prompt_length/mean",
-          "response_length/mean", "response_length/max", "response_length/clip_ratio"}) {
+          "timing_s/generate_async", "timing_s/wait_prev_gen", "timing_s/sync_rollout_weights",
+          "timing_s/reward", "timing_s/old_log_prob", "timing_s/ref", "timing_s/update_actor",
+          "prompt_length/mean", "response_length/mean", "response_length/max",
+          "response_length/clip_ratio"}) {
       const std::string label = " - " + std::string(key) + ":";
       auto number = number_after(line.text, label, " ");
       if (!number) number = number_after(line.text, label + "np.float64(", ")");
@@ -158,6 +159,10 @@ class StepLines {
     if (time("generate_async") > Seconds(0)) log.measured.generation = time("generate_async");
     if (log.measured.weight_sync == Seconds(0))
       log.measured.weight_sync = time("sync_rollout_weights");
+    // Before verl 0.7, that trainer logs only its wait. If it waits, generation fills the step.
+    constexpr double kLeastWaitShare = 0.02;
+    if (time("wait_prev_gen") > time("step") * kLeastWaitShare)
+      log.measured.generation = std::max(time("step") - log.measured.weight_sync, Seconds(0));
   }
 
  private:
