@@ -38,11 +38,6 @@ std::string column_of(const StepRow& row, const std::string& name) {
                                      "hidden_size, tp, pp, plan (tp and pp), n_gpus");
 }
 
-/// "megatron-lm" of "stacks/megatron-lm.json".
-std::string stem_of(const std::string& name_or_path) {
-  return std::filesystem::path(name_or_path).stem().string();
-}
-
 bool is_selected(const StepRow& row, const FitOptions& options) {
   return std::all_of(options.where.begin(), options.where.end(), [&](const auto& condition) {
     return column_of(row, condition.first).starts_with(condition.second);
@@ -53,8 +48,9 @@ bool is_selected(const StepRow& row, const FitOptions& options) {
 bool takes_part(const StepRow& row, const std::string& stack, const FitOptions& options) {
   if (row.out_of_memory || !row.step_time_s || row.quality == "C") return false;
   const std::vector<std::string>& names = options.frameworks;
-  if (names.empty() ? stack != options.stack && stack != stem_of(options.stack)
-                    : std::find(names.begin(), names.end(), row.framework) == names.end())
+  if (names.empty()
+          ? stack != options.stack && stack != std::filesystem::path(options.stack).stem().string()
+          : std::find(names.begin(), names.end(), row.framework) == names.end())
     return false;
   return is_selected(row, options);
 }
@@ -76,7 +72,8 @@ void add_row(const StepRow& row, Scenario scenario, FitRows& rows) {
     return;
   }
   try {
-    rows.prepared.emplace_back(std::move(scenario));
+    Job job = build_timed_programs(scenario);
+    rows.prepared.push_back({std::move(scenario), std::move(job)});
     rows.published.push_back(row);
   } catch (const Error& error) {
     rows.skipped.emplace_back(row.id, error.what());
@@ -141,28 +138,21 @@ FitRows prepare_rows(const std::string& ledger, const Library& library, const Fi
 std::vector<double> drop_failures(FitRows& rows, const WorkerPoolOptions& pool) {
   const std::vector<double> times = PreparedRowModel(rows.prepared, {}, pool).predict_unchanged();
   std::vector<double> kept;
-  std::size_t to = 0;
+  std::vector<PreparedRow> prepared = std::exchange(rows.prepared, {});
+  std::vector<StepRow> published = std::exchange(rows.published, {});
   for (std::size_t i = 0; i < times.size(); ++i) {
+    const double ratio = *published[i].step_time_s / times[i];
     if (!(times[i] > 0)) {
-      rows.skipped.emplace_back(rows.published[i].id, "its simulation failed; see validate");
-      continue;
+      rows.skipped.emplace_back(published[i].id, "its simulation failed; see validate");
+    } else if (std::max(ratio, 1 / ratio) > kWrongUnitFactor) {
+      rows.skipped.emplace_back(published[i].id, "step_time_s is " + number_text(ratio, 3) +
+                                                     " times the simulated time; check the unit");
+    } else {
+      rows.prepared.push_back(std::move(prepared[i]));
+      rows.published.push_back(std::move(published[i]));
+      kept.push_back(times[i]);
     }
-    if (const double ratio = *rows.published[i].step_time_s / times[i];
-        std::max(ratio, 1 / ratio) > kWrongUnitFactor) {
-      rows.skipped.emplace_back(
-          rows.published[i].id,
-          "step_time_s is " + number_text(ratio, 3) + " times the simulated time; check the unit");
-      continue;
-    }
-    if (to != i) {
-      rows.prepared[to] = std::move(rows.prepared[i]);
-      rows.published[to] = std::move(rows.published[i]);
-    }
-    ++to;
-    kept.push_back(times[i]);
   }
-  rows.prepared.erase(rows.prepared.begin() + static_cast<std::ptrdiff_t>(to), rows.prepared.end());
-  rows.published.resize(to);
   require_rows(rows, "no row can be fitted");
   return kept;
 }
@@ -282,11 +272,11 @@ void keep_profiles(const std::vector<const FitParameter*>& parameters,
     Scenario scenario = rows.prepared[i].scenario;
     const std::string& generation = scenario.topology.device.generation;
     if (!rows.plain_costs.empty()) scenario.stack = rows.plain_costs.at(generation);
-    FittedProfiles profiles = put_in(parameters, values, scenario, reference);
-    set_domain(rows, profiles.stack);
+    Scenario fitted = put_in(parameters, values, scenario, reference);
+    set_domain(rows, fitted.stack);
     const bool is_first = generation == reference.topology.device.generation;
-    (is_first ? fit.stack : fit.further_stacks[generation]) = profiles.stack;
-    fit.networks[profiles.network.name] = profiles.network;
+    (is_first ? fit.stack : fit.further_stacks[generation]) = fitted.stack;
+    fit.networks[fitted.network_profile.name] = fitted.network_profile;
   }
 }
 

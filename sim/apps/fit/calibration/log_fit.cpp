@@ -162,8 +162,7 @@ class Fitter {
   void descend(int max_steps, int derivatives) {
     double damping = 1e-3;
     double here = cost(u_, log_predicted_);
-    while (steps_ < max_steps && damping < kMostDamping) {
-      ++steps_;
+    for (int steps = 0; steps < max_steps && damping < kMostDamping; ++steps) {
       const Eigen::VectorXd u = (u_ + step(damping)).cwiseMax(lower_).cwiseMin(upper_);
       if ((u - u_).norm() < kLeastMove) return;
       const Eigen::VectorXd log_predicted = predict(u);
@@ -203,7 +202,6 @@ class Fitter {
     const Eigen::VectorXd variance =
         normal.ldlt().solve(Eigen::MatrixXd::Identity(parameters_, parameters_)).diagonal();
     for (Eigen::Index j = 0; j < parameters_; ++j) result.sigma.push_back(std::sqrt(variance[j]));
-    result.steps = steps_;
     return result;
   }
 
@@ -224,7 +222,6 @@ class Fitter {
   Eigen::VectorXd u_, log_predicted_;
   Eigen::MatrixXd jacobian_;
   bool fresh_ = false;  ///< the Jacobian was made by differences at u_
-  int steps_ = 0;
 };
 
 }  // namespace

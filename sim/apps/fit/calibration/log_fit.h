@@ -54,7 +54,6 @@ struct FitPoint {
 struct FitResult {
   FitPoint at;
   std::vector<double> sigma;  ///< by parameter: posterior standard deviation of the logarithm
-  int steps = 0;
 };
 
 /// Starts at the priors' centres. Throws Error(kInput) for a prior that isn't positive and within

@@ -76,8 +76,7 @@ void check_lines(std::string_view text, const std::string& file) {
 
 }  // namespace
 
-std::vector<LogLine> log_lines(std::string bytes, const std::string& file) {
-  std::string text = utf8_text(std::move(bytes), file);
+std::vector<LogLine> log_lines(std::string text, const std::string& file) {
   check_lines(text, file);
   text = with_plain_spaces(without_terminal_codes(text));
   std::vector<LogLine> lines;
@@ -99,18 +98,6 @@ std::vector<LogLine> log_lines(std::string bytes, const std::string& file) {
                      .text = std::string(body.substr(0, body.find_last_not_of(" \t") + 1))});
   }
   return lines;
-}
-
-std::vector<std::string> words_of(std::string_view line) {
-  std::vector<std::string> words;
-  std::size_t at = 0;
-  while (true) {
-    at = line.find_first_not_of(" \t", at);
-    if (at == std::string_view::npos) return words;
-    const std::size_t end = std::min(line.find_first_of(" \t", at), line.size());
-    words.emplace_back(line.substr(at, end - at));
-    at = end;
-  }
 }
 
 }  // namespace stepcast

@@ -7,7 +7,6 @@
 #pragma once
 
 #include <string>
-#include <string_view>
 #include <vector>
 
 namespace stepcast {
@@ -19,11 +18,8 @@ struct LogLine {
   std::string text;
 };
 
-/// Splits `bytes` (UTF-8 or UTF-16; lines end in LF, CR or both) into lines. Throws Error(kInput)
-/// if utf8_text() cannot decode them.
-std::vector<LogLine> log_lines(std::string bytes, const std::string& file);
-
-/// Splits a line at whitespace.
-std::vector<std::string> words_of(std::string_view line);
+/// Splits the UTF-8 `text`, whose lines end in LF, CR or both. Throws Error(kInput) if it has too
+/// many lines, or one that is too long.
+std::vector<LogLine> log_lines(std::string text, const std::string& file);
 
 }  // namespace stepcast

@@ -74,7 +74,7 @@ class TaskReader {
       : file_(file), problems_(problems), unlisted_(unlisted) {}
 
   void read(const LogLine& line) {
-    std::vector<std::string> words = words_of(line.text);
+    std::vector<std::string> words = split_at(line.text, " \t");
     const bool was_cut = cut_message(words);
     if (words.empty()) return;
     // An ellipsis after a rank line means that the rank list was abridged, but only at a process
@@ -85,9 +85,9 @@ class TaskReader {
     const std::size_t hash = line.text.find('#');
     if (!was_cut) read_program(line);
     if (!was_cut && hash != std::string::npos) {
-      words = words_of(std::string_view(line.text).substr(0, hash));
+      words = split_at(line.text.substr(0, hash), " \t");
       if (row_begin(words) == words.size())
-        return read_header(words_of(std::string_view(line.text).substr(hash + 1)), line.number);
+        return read_header(split_at(line.text.substr(hash + 1), " \t"), line.number);
     }
     read_figures(std::move(words), was_cut, line.number);
   }

@@ -27,18 +27,16 @@ const std::string& answer_of(const WorkResult& result, const PreparedRow& row) {
 
 }  // namespace
 
-FittedProfiles put_in(const std::vector<const FitParameter*>& parameters,
-                      const std::vector<double>& values, const Scenario& row,
-                      const Scenario& reference) {
-  FittedProfiles profiles{.stack = row.stack, .network = row.network_profile};
+Scenario put_in(const std::vector<const FitParameter*>& parameters,
+                const std::vector<double>& values, Scenario row, const Scenario& reference) {
   for (std::size_t j = 0; j < parameters.size(); ++j) {
     const FitParameter& parameter = *parameters[j];
     const double own = value_of(parameter, row.stack, row.network_profile);
     const double given = value_of(parameter, reference.stack, reference.network_profile);
-    set_value(parameter, own == given ? values[j] : values[j] * (own / given), profiles.stack,
-              profiles.network);
+    set_value(parameter, own == given ? values[j] : values[j] * (own / given), row.stack,
+              row.network_profile);
   }
-  return profiles;
+  return row;
 }
 
 std::vector<std::vector<double>> PreparedRowModel::predict(
@@ -47,9 +45,9 @@ std::vector<std::vector<double>> PreparedRowModel::predict(
   // tasks of a row are consecutive, so a row that is slow to simulate is spread over all workers.
   const auto work = [&](std::size_t i) {
     const PreparedRow& row = rows_[i / points.size()];
-    const FittedProfiles profiles =
+    const Scenario scenario =
         put_in(parameters_, points[i % points.size()], row.scenario, rows_.front().scenario);
-    return to_bytes(row.predict(profiles.stack, profiles.network).value());
+    return to_bytes(predict_step_time(scenario, row.job).value());
   };
   const std::vector<WorkResult> results = map_in_workers(rows_.size() * points.size(), work, pool_);
   std::vector<std::vector<double>> times(points.size(), std::vector<double>(rows_.size()));
@@ -62,8 +60,7 @@ std::vector<std::vector<double>> PreparedRowModel::predict(
 
 std::vector<double> PreparedRowModel::predict_unchanged() const {
   const auto work = [&](std::size_t i) {
-    const Scenario& scenario = rows_[i].scenario;
-    return to_bytes(rows_[i].predict(scenario.stack, scenario.network_profile).value());
+    return to_bytes(predict_step_time(rows_[i].scenario, rows_[i].job).value());
   };
   std::vector<double> times;
   for (const WorkResult& result : map_in_workers(rows_.size(), work, pool_))
@@ -74,10 +71,7 @@ std::vector<double> PreparedRowModel::predict_unchanged() const {
 
 std::vector<Observation> PreparedRowModel::observations(const std::vector<double>& values) const {
   const auto work = [&](std::size_t i) {
-    Scenario scenario = rows_[i].scenario;
-    FittedProfiles profiles = put_in(parameters_, values, scenario, rows_.front().scenario);
-    scenario.stack = std::move(profiles.stack);
-    scenario.network_profile = std::move(profiles.network);
+    Scenario scenario = put_in(parameters_, values, rows_[i].scenario, rows_.front().scenario);
     scenario.software.measured_runs.clear();
     const Report report = stepcast::predict(scenario, rows_[i].job, {}).report;
     return to_json(std::vector{observation_of("", scenario, report)});

@@ -5,21 +5,22 @@
 
 #include "sim/apps/fit/calibration/fit_parameters.h"
 #include "sim/apps/fit/calibration/log_fit.h"
-#include "sim/apps/fit/calibration/prepared_row.h"
 #include "sim/base/worker_pool.h"
+#include "sim/stepcast.h"
 
 namespace stepcast {
 
-/// Profiles with parameters put in. A parameter is given as its value in the reference row. Rows
-/// with another network, or with the costs of another GPU generation, have their own value changed
-/// in the same proportion.
-struct FittedProfiles {
-  StackProfile stack;
-  NetworkProfile network;
+/// A measured run whose programs are built once, to be simulated with many candidate profiles.
+struct PreparedRow {
+  Scenario scenario;
+  Job job;
 };
-FittedProfiles put_in(const std::vector<const FitParameter*>& parameters,
-                      const std::vector<double>& values, const Scenario& row,
-                      const Scenario& reference);
+
+/// Returns `row` with the parameters in its profiles. A parameter is given as its value in the
+/// reference row. Rows with another network, or with the costs of another GPU generation, have
+/// their own value changed in the same proportion.
+Scenario put_in(const std::vector<const FitParameter*>& parameters,
+                const std::vector<double>& values, Scenario row, const Scenario& reference);
 
 class PreparedRowModel : public RowModel {
  public:

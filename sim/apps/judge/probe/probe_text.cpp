@@ -4,7 +4,7 @@
 #include <cmath>
 
 #include "sim/apps/judge/probe/probe_folder.h"
-#include "sim/base/json_writer.h"
+#include "sim/base/json_list.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
@@ -116,10 +116,7 @@ std::string probe_plan_json(const ProbePlan& plan) {
   json.begin_array();
   for (const ProbeReach& reach : plan.larger) write_reach(json, reach);
   json.end_array();
-  json.key("unmeasured");
-  json.begin_array();
-  for (const std::string& subject : plan.unmeasured) json.value(subject);
-  json.end_array();
+  write_list(json, "unmeasured", plan.unmeasured);
   json.end_object();
   return json.text();
 }
