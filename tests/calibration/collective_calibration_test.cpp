@@ -201,8 +201,7 @@ TEST(OneSweep, EverySystemHasItsGroupsInJsonToo) {
 
 TEST(OneSweep, CanStartFromAFitThatHasNotSeenTheSystem) {
   // Two machines, one a third slower than the shipped profile, one three times as slow. Each starts
-  // from what the other taught the priors, and so nearer than the shipped profile is. A system that
-  // no fit left out starts from the library.
+  // from what the other taught the priors, and so nearer than the shipped profile is.
   CollectiveSamples set;
   for (const auto& [name, factor] : {std::pair("slow", 4. / 3), std::pair("slower", 3.)}) {
     Topology topology = cluster(2);
@@ -212,11 +211,8 @@ TEST(OneSweep, CanStartFromAFitThatHasNotSeenTheSystem) {
   const Library library = find_library();
   const SharedFit fit = fit_shared_profiles(set, true);
   ASSERT_EQ(fit.profiles_without.size(), 2u);
-  const StartingProfiles start = profiles_without_system(fit, library);
-  EXPECT_EQ(start("moon", "nccl-ib").inter_efficiency,
-            load_network_profile("nccl-ib", library).inter_efficiency);
   std::vector<double> slow, slower;
-  for (const OneSweepError& error : calibrate_on_one_sweep(set, start))
+  for (const OneSweepError& error : calibrate_on_one_sweep(set, fit, library))
     (error.system == "slow" ? slow : slower).push_back(error.shipped);
   EXPECT_GT(median(slow), -0.2);     // of the shipped profile: -0.25
   EXPECT_GT(median(slower), -0.66);  // -0.667
@@ -231,7 +227,7 @@ TEST(OneSweep, CorrectionsAreJudgedAtSizesThatTheyHaveNotSeen) {
   for (std::size_t i = 0; i < set.samples.size(); ++i)
     set.samples[i].sweep = i < 20 ? "two nodes" : "four nodes";
   const Library library = find_library();
-  const std::vector<OneSweepError> errors = calibrate_on_one_sweep(set, shipped_profiles(library));
+  const std::vector<OneSweepError> errors = calibrate_on_one_sweep(set, {}, library);
   ASSERT_EQ(errors.size(), 40u);
   for (const OneSweepError& error : errors) {
     EXPECT_EQ(error.calibrated_on, error.nodes == 2);
@@ -254,6 +250,17 @@ TEST(Calibrate, FindsASlowNetworkInALogWithALongerSweepOfOneNode) {
   slow.points.resize(16);  // up to 256 MiB
   add_run(slow, cluster(2), set);
   EXPECT_TRUE(calibrate(all(set), shipped(), "lab").profile.has_slow_fabric);
+}
+
+TEST(Calibrate, ASlowAllToAllLeavesTheMeasuredAllReduceHealthy) {
+  CollectiveSamples set;
+  add_run(made_up(shipped(), cluster(2), CollectiveKind::kAllReduce, 2), cluster(2), set);
+  add_run(made_up(shipped(), cluster(2), CollectiveKind::kAllToAll, 2, 4), cluster(2), set);
+  const Calibration calibration = calibrate(all(set), shipped(), "lab");
+  ASSERT_EQ(calibration.warnings.size(), 1u);
+  EXPECT_EQ(calibration.warnings[0].code, "slow_collective");
+  // The all-reduce was made up with the shipped profile, so its links keep their bandwidth.
+  EXPECT_NEAR(calibration.profile.inter_efficiency / shipped().inter_efficiency, 1, 0.05);
 }
 
 }  // namespace

@@ -3,7 +3,7 @@
 #include <memory>
 
 #include "sim/apps/fit/calibration/collective_calibration.h"
-#include "sim/apps/fit/calibration/collective_fit_text.h"
+#include "sim/apps/fit/calibration/collective_fit.h"
 #include "sim/apps/fit/calibration/collective_one_sweep.h"
 #include "sim/apps/interop/timings/log_text.h"
 #include "sim/base/file_io.h"
@@ -60,10 +60,8 @@ void write_profiles(const CalibrateArguments& arguments, const SharedFit& fit) {
 
 void show_one_sweep(const CalibrateArguments& arguments, const CollectiveSamples& set,
                     bool leave_out) {
-  const Library library = find_library();
   const SharedFit fit = leave_out ? fit_shared_profiles(set, true) : SharedFit{};
-  const std::vector<OneSweepError> errors = calibrate_on_one_sweep(
-      set, leave_out ? profiles_without_system(fit, library) : shipped_profiles(library));
+  const std::vector<OneSweepError> errors = calibrate_on_one_sweep(set, fit, find_library());
   print(arguments.json ? to_json(errors) : to_table(errors));
 }
 
@@ -136,6 +134,9 @@ int calibrate_machine(const CalibrateArguments& arguments) {
     else
       add_nccl_log(file, hints_of(arguments), topology, library, set, notes);
   }
+  for (const auto& [row, reason] : set.skipped)
+    notes.leave_out("unusable_nccl_run", row + ": " + reason,
+                    {{"file", row.substr(0, row.rfind(':'))}});
   const std::string name =
       arguments.output.empty() ? topology.name + "-network" : name_for_contents(arguments.output);
   const Calibration calibration = calibrate_to_all(set, base, name);

@@ -150,7 +150,6 @@ Calibration calibrate(const std::vector<const CollectiveSample*>& samples,
   ProfilesByUse bases;
   for (const CollectiveSample* sample : samples) {
     data.measured.push_back(sample->measured_s());
-    data.weights.push_back(1);
     bases.emplace(std::pair(sample->network, sample->generation), result.profile);
   }
   CollectiveModel model(samples, parameters, bases);
@@ -189,8 +188,11 @@ void add_table(const std::string& file, const Topology& topology, CollectiveSamp
   std::vector<Problem> problems;
   for (const CsvRecord& record : table.records) {
     const CsvCells cells(table, record);
-    if (const std::string quality = cells.text("quality"); !quality.empty() && quality != "ok")
+    if (const std::string quality = cells.text("quality"); !quality.empty() && quality != "ok") {
+      set.skipped.emplace_back(file + ":" + std::to_string(record.line),
+                               "its quality is \"" + quality + "\", not \"ok\"");
       continue;
+    }
     try {
       add_run(run_of(file, record.line, cells, topology.node), topology, set);
     } catch (const Error& error) {

@@ -1,6 +1,4 @@
 // What a calibration prints.
-#include <cstdio>
-
 #include "sim/apps/fit/calibration/collective_calibration.h"
 #include "sim/base/document/table.h"
 #include "sim/base/json_list.h"
@@ -99,10 +97,7 @@ std::string to_json(const Calibration& calibration) {
     json.end_object();
   }
   json.end_array();
-  json.key("notes");
-  json.begin_array();
-  for (const Note& note : calibration.notes) json.value(note.text);
-  json.end_array();
+  write_list(json, "notes", note_texts(calibration.notes));
   write_list(json, "warnings", note_texts(calibration.warnings));
   write_coded_notes(json, "coded_notes", calibration.warnings);
   json.end_object();

@@ -42,25 +42,19 @@ std::vector<double> rounded(const std::vector<double>& values) {
   return result;
 }
 
-/// The profile with the values in place, and those of every generation in its row.
-NetworkProfile with_values(NetworkProfile profile,
-                           const std::vector<CollectiveParameter>& parameters,
-                           const std::vector<double>& values) {
-  for (InterconnectGeneration& row : profile.generations) {
-    NetworkProfile filled = for_generation(profile, row.generation);
-    set_parameters(parameters, values, profile.name, row.generation, filled);
-    for (auto& [key, value] : row.values) value = network_figure(filled, key);
-  }
-  set_parameters(parameters, values, profile.name, "", profile);
-  return profile;
-}
-
-std::vector<NetworkProfile> with_values(const std::vector<NetworkProfile>& priors,
+/// The profiles with the rounded values in place, and those of every generation in its row.
+std::vector<NetworkProfile> with_values(std::vector<NetworkProfile> profiles,
                                         const std::vector<CollectiveParameter>& parameters,
-                                        const std::vector<double>& values) {
-  std::vector<NetworkProfile> profiles;
-  for (const NetworkProfile& prior : priors)
-    profiles.push_back(with_values(prior, parameters, rounded(values)));
+                                        const std::vector<double>& fitted) {
+  const std::vector<double> values = rounded(fitted);
+  for (NetworkProfile& profile : profiles) {
+    for (InterconnectGeneration& row : profile.generations) {
+      NetworkProfile filled = for_generation(profile, row.generation);
+      set_parameters(parameters, values, profile.name, row.generation, filled);
+      for (auto& [key, value] : row.values) value = network_figure(filled, key);
+    }
+    set_parameters(parameters, values, profile.name, "", profile);
+  }
   return profiles;
 }
 
@@ -128,7 +122,6 @@ SharedFit fit_shared_profiles(const CollectiveSamples& set, bool leave_out) {
   for (std::size_t i = 0; i < samples.size(); ++i)
     result.samples.push_back({.id = samples[i]->id,
                               .system = samples[i]->system,
-                              .sweep = samples[i]->sweep,
                               .op = samples[i]->row.op,
                               .size = samples[i]->row.size,
                               .measured_s = data.measured[i],

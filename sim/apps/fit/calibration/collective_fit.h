@@ -14,7 +14,7 @@
 namespace stepcast {
 
 struct FittedSample {
-  std::string id, system, sweep;
+  std::string id, system;
   CollectiveKind op{};
   std::int64_t size = 0;
   double measured_s = 0;
@@ -38,5 +38,9 @@ bool is_fitted(CollectiveKind op);
 /// Systems of profiles that shared_profiles() has not (TCP, Omni-Path) take no part. With
 /// `leave_out`, each system is predicted by a fit to the others. A few seconds a fit.
 SharedFit fit_shared_profiles(const CollectiveSamples& set, bool leave_out);
+
+std::string to_table(const SharedFit& fit);
+/// Keys end in their unit; errors are fractions.
+std::string to_json(const SharedFit& fit);
 
 }  // namespace stepcast

@@ -1,12 +1,10 @@
-#include "sim/apps/fit/calibration/collective_fit_text.h"
-
-#include <algorithm>
-#include <cstdio>
+// Formats a fit of collectives: errors by size and system, and the fitted parameters.
 #include <functional>
 #include <set>
 
-#include "sim/apps/fit/validation/tables/collective_rows.h"
+#include "sim/apps/fit/calibration/collective_fit.h"
 #include "sim/base/json_writer.h"
+#include "sim/base/printed.h"
 
 namespace stepcast {
 namespace {
@@ -14,39 +12,23 @@ namespace {
 /// Errors of some samples, by the fit to all and by those that left their systems out.
 struct Line {
   std::string by, name, size;
-  std::size_t samples = 0;
-  ErrorSummary fitted;
-  std::optional<ErrorSummary> left_out;
+  ErrorSummary fitted, left_out;
 };
 
-Line line_of(const SharedFit& fit, std::string by, std::string name, std::string_view size,
-             const std::function<bool(const FittedSample&)>& takes) {
-  std::vector<double> fitted, left_out;
-  for (const FittedSample& sample : fit.samples) {
-    if (size_class(sample.size) != size || !takes(sample)) continue;
-    fitted.push_back(sample.fitted_s / sample.measured_s - 1);
-    if (sample.left_out_s) left_out.push_back(*sample.left_out_s / sample.measured_s - 1);
-  }
-  Line line{.by = std::move(by),
-            .name = std::move(name),
-            .size = std::string(size),
-            .samples = fitted.size(),
-            .fitted = {},
-            .left_out = {}};
-  if (!fitted.empty()) line.fitted = summarize(fitted);
-  if (!left_out.empty()) line.left_out = summarize(left_out);
-  return line;
-}
-
 std::vector<Line> lines_of(const SharedFit& fit) {
-  const std::vector<std::string_view> sizes{size_class(1 << 20), size_class(8 << 10),
-                                            size_class(1)};
   std::vector<Line> lines;
   const auto add = [&](const std::string& by, const std::string& name,
                        const std::function<bool(const FittedSample&)>& takes) {
-    for (const std::string_view size : sizes)
-      if (Line line = line_of(fit, by, name, size, takes); line.samples > 0)
-        lines.push_back(std::move(line));
+    for (const std::string_view size : {size_class(1 << 20), size_class(8 << 10), size_class(1)}) {
+      std::vector<double> fitted, left_out;
+      for (const FittedSample& sample : fit.samples) {
+        if (size_class(sample.size) != size || !takes(sample)) continue;
+        fitted.push_back(sample.fitted_s / sample.measured_s - 1);
+        if (sample.left_out_s) left_out.push_back(*sample.left_out_s / sample.measured_s - 1);
+      }
+      if (!fitted.empty())
+        lines.push_back({by, name, std::string(size), summarize(fitted), summarize(left_out)});
+    }
   };
   add("all", "all but broadcast and reduce", [](const auto& s) { return is_fitted(s.op); });
   for (const BenchOpInfo& op : bench_ops())
@@ -59,11 +41,10 @@ std::vector<Line> lines_of(const SharedFit& fit) {
   return lines;
 }
 
-void append(std::string& text, const ErrorSummary& errors) {
-  char cells[80];
-  std::snprintf(cells, sizeof cells, " %7.1f %7.1f %7.1f %+7.1f", 100 * errors.median_abs,
-                100 * errors.mean_abs, 100 * errors.p90_abs, 100 * errors.bias);
-  text += cells;
+std::string error_cells(const ErrorSummary& errors) {
+  if (errors.rows == 0) return "";
+  return printed(" %7.1f %7.1f %7.1f %+7.1f", 100 * errors.median_abs, 100 * errors.mean_abs,
+                 100 * errors.p90_abs, 100 * errors.bias);
 }
 
 void member(JsonWriter& json, std::string_view key, const ErrorSummary& errors) {
@@ -82,26 +63,16 @@ std::string to_table(const SharedFit& fit) {
   std::string text =
       "errors in percent: median, mean and 90th percentile of the absolute ones, median of the "
       "signed ones\n";
-  char cells[160];
-  std::snprintf(cells, sizeof cells, "%-30s %-15s %7s %31s %31s\n", "", "size", "rows",
-                "in the fit", "system left out");
-  text += cells;
-  for (const Line& line : lines_of(fit)) {
-    std::snprintf(cells, sizeof cells, "%-30s %-15s %7zu", line.name.c_str(), line.size.c_str(),
-                  line.samples);
-    text += cells;
-    append(text, line.fitted);
-    if (line.left_out) append(text, *line.left_out);
-    text += "\n";
-  }
-  std::snprintf(cells, sizeof cells, "\n%-42s %12s %12s %8s\n", "parameter", "prior", "value",
-                "+- %");
-  text += cells;
-  for (std::size_t i = 0; i < fit.parameters.size(); ++i) {
-    std::snprintf(cells, sizeof cells, "%-42s %12.4g %12.4g %8.0f\n", fit.parameters[i].c_str(),
-                  fit.priors[i], fit.values[i], 100 * fit.sigmas[i]);
-    text += cells;
-  }
+  text +=
+      printed("%-30s %-15s %7s %31s %31s\n", "", "size", "rows", "in the fit", "system left out");
+  for (const Line& line : lines_of(fit))
+    text += printed("%-30s %-15s %7lld", line.name.c_str(), line.size.c_str(),
+                    static_cast<long long>(line.fitted.rows)) +
+            error_cells(line.fitted) + error_cells(line.left_out) + "\n";
+  text += printed("\n%-42s %12s %12s %8s\n", "parameter", "prior", "value", "+- %");
+  for (std::size_t i = 0; i < fit.parameters.size(); ++i)
+    text += printed("%-42s %12.4g %12.4g %8.0f\n", fit.parameters[i].c_str(), fit.priors[i],
+                    fit.values[i], 100 * fit.sigmas[i]);
   return text;
 }
 
@@ -115,9 +86,9 @@ std::string to_json(const SharedFit& fit) {
     json.member("by", line.by);
     json.member("name", line.name);
     json.member("size", line.size);
-    json.member("rows", static_cast<std::int64_t>(line.samples));
+    json.member("rows", line.fitted.rows);
     member(json, "fitted", line.fitted);
-    if (line.left_out) member(json, "left_out", *line.left_out);
+    if (line.left_out.rows > 0) member(json, "left_out", line.left_out);
     json.end_object();
   }
   json.end_array();

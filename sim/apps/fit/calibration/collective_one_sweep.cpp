@@ -1,8 +1,6 @@
 #include "sim/apps/fit/calibration/collective_one_sweep.h"
 
 #include <algorithm>
-#include <cstdio>
-#include <functional>
 #include <iterator>
 #include <map>
 #include <set>
@@ -12,6 +10,7 @@
 #include "sim/base/json_writer.h"
 #include "sim/base/numerics/statistics.h"
 #include "sim/base/plain_text.h"
+#include "sim/base/printed.h"
 
 namespace stepcast {
 namespace {
@@ -41,14 +40,6 @@ std::tuple<bool, bool, std::int64_t, std::int64_t, std::int64_t> rank_of(const S
   const TimedCollective& row = sweep.front()->row;
   return {row.op != CollectiveKind::kAllReduce || sweep.size() < kLeastSamples, row.nodes < 2,
           row.nodes, -std::ssize(sweep), -row.ranks};
-}
-
-const Sweep& chosen_of(const std::vector<Sweep>& sweeps) {
-  const Sweep* best = &sweeps.front();
-  for (const Sweep& sweep : sweeps) {
-    if (rank_of(sweep) < rank_of(*best)) best = &sweep;
-  }
-  return *best;
 }
 
 /// Every second size of a sweep, from the first or the second on.
@@ -99,6 +90,7 @@ std::vector<OneSweepLine> lines_of(const std::vector<OneSweepError>& errors) {
       lines[i].corrected.push_back(error.corrected);
     }
   }
+  std::erase_if(lines, [](const OneSweepLine& line) { return line.shipped.empty(); });
   return lines;
 }
 
@@ -120,7 +112,6 @@ void write_groups(const std::vector<OneSweepError>& errors, JsonWriter& json) {
   json.key("groups");
   json.begin_array();
   for (const OneSweepLine& line : lines_of(errors)) {
-    if (line.shipped.empty()) continue;
     json.begin_object(JsonWriter::Layout::kOneLine);
     json.member("sweep", line.name);
     json.member("size", line.sizes);
@@ -133,32 +124,25 @@ void write_groups(const std::vector<OneSweepError>& errors, JsonWriter& json) {
   json.end_array();
 }
 
+NetworkProfile starting_profile(const CollectiveSample& sample, const SharedFit& others,
+                                const Library& library) {
+  if (others.profiles_without.contains(sample.system))
+    for (const NetworkProfile& profile : others.profiles_without.at(sample.system))
+      if (profile.name == sample.network) return profile;
+  return load_network_profile(sample.network, library);
+}
+
 }  // namespace
 
-StartingProfiles shipped_profiles(const Library& library) {
-  return [&library](const std::string&, const std::string& network) {
-    return load_network_profile(network, library);
-  };
-}
-
-StartingProfiles profiles_without_system(const SharedFit& fit, const Library& library) {
-  return [&](const std::string& system, const std::string& network) {
-    const auto found = fit.profiles_without.find(system);
-    if (found != fit.profiles_without.end())
-      for (const NetworkProfile& profile : found->second)
-        if (profile.name == network) return profile;
-    return load_network_profile(network, library);
-  };
-}
-
 std::vector<OneSweepError> calibrate_on_one_sweep(const CollectiveSamples& set,
-                                                  const StartingProfiles& start) {
+                                                  const SharedFit& others, const Library& library) {
   std::vector<OneSweepError> errors;
   for (const auto& [system, sweeps] : sweeps_of(set)) {
-    const Sweep& chosen = chosen_of(sweeps);
+    const Sweep& chosen =
+        *std::ranges::min_element(sweeps, {}, [](const Sweep& sweep) { return rank_of(sweep); });
     if (chosen.size() < kLeastSamples) continue;
-    const NetworkProfile base =
-        for_generation(start(system, chosen.front()->network), chosen.front()->generation);
+    const NetworkProfile base = for_generation(starting_profile(*chosen.front(), others, library),
+                                               chosen.front()->generation);
     const NetworkProfile profile = calibrate(chosen, base, system).profile;
     const auto between_sizes = errors_between_sizes(chosen, base, system);
     NetworkProfile uncorrected = profile;
@@ -186,20 +170,15 @@ std::string to_table(const std::vector<OneSweepError>& errors) {
   std::string text =
       "every system calibrated on one sweep; median absolute errors in percent\n"
       "(corrected: at sizes between those that the corrections have seen)\n";
-  char cells[160];
   const auto print = [&](const std::vector<OneSweepLine>& lines) {
-    for (const OneSweepLine& line : lines) {
-      if (line.shipped.empty()) continue;
-      std::snprintf(
-          cells, sizeof cells, "%-27s %-15s %6zu %9.1f %9.1f %9.1f\n", line.name.c_str(),
-          line.sizes.c_str(), line.shipped.size(), 100 * summarize(line.shipped).median_abs,
-          100 * summarize(line.fitted).median_abs, 100 * summarize(line.corrected).median_abs);
-      text += cells;
-    }
+    for (const OneSweepLine& line : lines)
+      text += printed("%-27s %-15s %6zu %9.1f %9.1f %9.1f\n", line.name.c_str(), line.sizes.c_str(),
+                      line.shipped.size(), 100 * summarize(line.shipped).median_abs,
+                      100 * summarize(line.fitted).median_abs,
+                      100 * summarize(line.corrected).median_abs);
   };
-  std::snprintf(cells, sizeof cells, "%-27s %-15s %6s %9s %9s %9s\n", "", "size", "rows", "shipped",
-                "fitted", "corrected");
-  text += cells;
+  text += printed("%-27s %-15s %6s %9s %9s %9s\n", "", "size", "rows", "shipped", "fitted",
+                  "corrected");
   print(lines_of(errors));
   for (const auto& [system, own] : by_system(errors)) {
     const OneSweepError& first = calibrated_on(own);

@@ -2,7 +2,6 @@
 // against that sweep and all its others.
 #pragma once
 
-#include <functional>
 #include <string>
 #include <vector>
 
@@ -24,22 +23,12 @@ struct OneSweepError {
   double corrected = 0;
 };
 
-/// The profile that a system's calibration starts from, unfilled: of a system and a network's
-/// profile, by name.
-using StartingProfiles =
-    std::function<NetworkProfile(const std::string& system, const std::string& network)>;
-
-/// Those of the library, which may have seen the system.
-StartingProfiles shipped_profiles(const Library& library);
-/// Those of a fit to the other systems; of the library where `fit` says nothing of a system. Keeps
-/// references to both.
-StartingProfiles profiles_without_system(const SharedFit& fit, const Library& library);
-
 /// The sweep is what a user would run first: all_reduce over the fewest nodes that are more than
 /// one; of several that of most sizes, then of most ranks. Systems without a sweep of eight samples
-/// are left out.
+/// are left out. A system starts from the profiles of `others` that have not seen it, or else from
+/// those of the library.
 std::vector<OneSweepError> calibrate_on_one_sweep(const CollectiveSamples& set,
-                                                  const StartingProfiles& start);
+                                                  const SharedFit& others, const Library& library);
 
 std::string to_table(const std::vector<OneSweepError>& errors);
 std::string to_json(const std::vector<OneSweepError>& errors);

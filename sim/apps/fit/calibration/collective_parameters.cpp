@@ -296,12 +296,10 @@ constexpr CalibrationRow kCalibration[] = {
 };
 
 double value_in(const NetworkProfile& profile, std::string_view key) {
-  for (const NetworkField& field : network_fields())
-    if (field.key == key) return field.get(profile);
   for (int i = 0; i < kNumProtocols; ++i)
     if (std::string(name_of(static_cast<Protocol>(i))) + ".base" == key)
       return profile.protocols[static_cast<std::size_t>(i)].base.value();
-  return 0;
+  return network_figure(profile, key);
 }
 
 }  // namespace
