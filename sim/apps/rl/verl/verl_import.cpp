@@ -83,6 +83,8 @@ VerlSettings settings_of(const VerlInput& input, std::optional<VerlLog>& log) {
     if (log && log->settings) return *log->settings;
     return settings_of_script(input);
   }
+  if (input.run > 0)
+    throw Error(ErrorKind::kUsage, "--run chooses a run of a script; of a log, the last is read");
   for (const auto& [name, value] : input.settings)
     if (name.find('.') == std::string::npos)
       throw Error(
