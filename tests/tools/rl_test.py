@@ -192,6 +192,43 @@ class Rl(unittest.TestCase):
         for change in "--set rollout.n=4", "--gpus 8":
             self.assertNotIn("measured", self.imported(SCRIPT, f"--log run.log {change}")["rl"])
 
+    def test_no_option_beside_a_log_is_ignored(self) -> None:
+        (self.folder / "steps.log").write_text(made_up_log(generation=60))
+        (self.folder / "other.log").write_text("loss 1.2\n")
+        (self.folder / "run.log").write_text(printed_configuration())
+        self.assertNotIn("measured", self.imported(SCRIPT, "--log steps.log --mean-length 100")["rl"])
+        for text, log in (SCRIPT, "other.log"), (SUPERVISED, "steps.log"), (printed_configuration(), "steps.log"):
+            (self.folder / "input").write_text(text)
+            errors = self.stepcast(f"import verl input --log {log} --topology h100 -o -").stderr
+            self.assertIn(f"left out: {log}", errors)
+        for files in "run.log", "run.sh --log run.log":
+            self.stepcast(f"import verl {files} --set MISSING=4 --topology h100 -o -", 2)
+        self.stepcast("import verl run.log --run 2 --topology h100 -o -", 2)
+
+    def test_logged_values_follow_the_override_of_their_source(self) -> None:
+        log = printed_configuration().replace("'use_kl_loss': True", "'use_dynamic_bsz': False").replace(
+            "'n': 8", "'log_prob_use_dynamic_bsz': False, 'response_length': 2048") + made_up_log(generation=60)
+        rl = self.imported(log, "--set actor.use_dynamic_bsz=True --set data.max_response_length=8192")["rl"]
+        self.assertEqual(rl["log_prob_token_budget"], 16384)  # verl's default
+        # The 2 % of the responses that reached 2,048 tokens no longer end there.
+        self.assertEqual(rl["response_lengths"], {"mean": 700, "max": 8192})
+        # A value that differs from its source was set by the run, and stays.
+        rl = self.imported(log.replace("'response_length': 2048", "'response_length': 4096"),
+                           "--set data.max_response_length=8192")["rl"]
+        self.assertEqual(rl["response_lengths"]["max"], 4096)
+
+    def test_asynchronous_generation_is_learned_beside_rewards_and_from_a_wait(self) -> None:
+        script = SCRIPT + "actor_rollout_ref.hybrid_engine=False rollout.n_gpus_per_node=4"
+        log = made_up_log(generation=60).replace("update_weights", "sync_rollout_weights")
+        # A step of 80 s has 2 s of synchronization and 18 s of training. Generation hides behind 60 s of rewards, or
+        # makes the trainer wait for 60 s.
+        for timers, generation in ("generate_async:50 - timing_s/reward:", 50), ("wait_prev_gen:", 80 - 2):
+            (self.folder / "run.log").write_text(log.replace("timing_s/gen:", "timing_s/" + timers))
+            self.imported(script, "--log run.log")
+            phase = self.answer("predict run.json --measured run.json")["phases"][1]
+            # One run with the same settings has the weight 0.95.
+            self.assertAlmostEqual(phase["expected_time_s"], generation**0.95 * phase["time_s"]**0.05, delta=0.1)
+
     def test_a_log_that_validates_at_every_step_gives_only_its_lengths(self) -> None:
         steps = made_up_log(generation=60).replace("\n", " - timing_s/testing:30\n")
         rl = self.imported(printed_configuration() + steps)["rl"]
