@@ -134,13 +134,14 @@ std::vector<TouchedSlot> touched_slots(const Operator& op, const GraphStep& step
   return touched;
 }
 
+bool is_in_backward(const SlotExchange& exchange) {
+  return exchange.when == When::kBeforeBackward || exchange.when == When::kAfterBackward ||
+         exchange.when == When::kAmidBackward;
+}
+
 bool has_backward_pass(const Operator& op) {
-  const auto is_backward = [](const SlotExchange& exchange) {
-    return exchange.when == When::kBeforeBackward || exchange.when == When::kAfterBackward ||
-           exchange.when == When::kAmidBackward;
-  };
   return !op.backward.empty() || !op.wgrad.empty() ||
-         std::ranges::any_of(op.exchanges, is_backward);
+         std::ranges::any_of(op.exchanges, is_in_backward);
 }
 
 }  // namespace stepcast

@@ -80,6 +80,8 @@ std::vector<TouchedSlot> touched_slots(const Operator& op, const GraphStep& step
 /// only those that `step` launches.
 const std::vector<KernelCall>& kernels_of(const Operator& op, Work work);
 std::span<const KernelCall> kernels_of(const Operator& op, const GraphStep& step);
+/// Returns whether the collective `exchange` runs in the backward pass.
+bool is_in_backward(const SlotExchange& exchange);
 /// Returns whether the operator does any work in the backward pass. An operator that only moves
 /// tensors may have none.
 bool has_backward_pass(const Operator& op);

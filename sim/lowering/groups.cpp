@@ -294,6 +294,17 @@ void place_groups(Job& job, const Model& model, const Plan& plan, std::span<cons
   }
 }
 
+CollectiveOp GroupChannel::all_reduce(const std::vector<View>& views, std::int64_t elements,
+                                      Dtype dtype) const {
+  CollectiveOp op{.stream = stream,
+                  .channel = channel,
+                  .kind = CollectiveKind::kAllReduce,
+                  .size = Bytes(elements * size_of(dtype)),
+                  .dtype = dtype};
+  for (const View& view : views) op.parts.push_back({.from = view, .to = view});
+  return op;
+}
+
 bool leads_to_experts(std::string_view group) {
   return group == "experts" || group == "experts.near" || group == "experts.far";
 }

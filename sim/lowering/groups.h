@@ -67,6 +67,8 @@ struct GroupChannel {
   EventId done(CollectiveKind kind) const {
     return kind == CollectiveKind::kAllGather ? gathered : reduced;
   }
+  /// Returns the in-place all-reduce of `views`, which have `elements` of `dtype` in total.
+  CollectiveOp all_reduce(const std::vector<View>& views, std::int64_t elements, Dtype dtype) const;
 };
 
 /// Returns whether the group carries MoE token dispatch or combine.

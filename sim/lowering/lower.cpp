@@ -125,7 +125,9 @@ Program lower_stage(const Model& model, const Plan& plan, const Training& traini
   const std::vector<Chunk> parts = all_parts(model, plan, training, traits, schedule);
   const ModelGraphs graphs(step, model_parts, {}, parts, cache);
   const std::vector<GroupRow> groups = groups_of(model, plan, {});
-  return PipelineStage(step, graphs, parts, groups, at).lower(actions_of(step, at));
+  PipelineStage pipeline(step, graphs, parts, groups, at);
+  pipeline.write_blocks();
+  return pipeline.program(at, actions_of(step, at), true);
 }
 
 }  // namespace stepcast

@@ -31,7 +31,7 @@ ParameterGroup ParameterGroup::of(const Weight& weight, const Step& step) {
     group.tensor = {"experts.tensor", step.experts.tensor_ranks};
     group.experts.size = step.experts.ranks;
   }
-  group.shards_optimizer = step.sharding.optimizer == Held::kSplit && group.data.size > 1;
+  group.shards_optimizer = step.plan.zero_stage >= 1 && group.data.size > 1;
   // The parameters must be padded to split into equal slices if the optimizer is sharded, and also
   // in multi-site training (DiLoCo, local SGD), where each rank of a site exchanges one slice with
   // the other sites.

@@ -5,6 +5,7 @@
 #include <string>
 #include <utility>
 
+#include "sim/lowering/replicas/weight_pieces.h"
 #include "sim/lowering/stage_buffers.h"
 #include "sim/lowering/transforms/scaled_weights.h"
 #include "sim/plan/adapted_model.h"
@@ -394,11 +395,7 @@ const WeightBuffers* StageBuffers::word_embedding_to_reduce() const {
   return shares && words_->group().trained() ? &*words_ : nullptr;
 }
 
-std::int64_t StageBuffers::parameters() const {
-  std::int64_t sum = 0;
-  for (const WeightBuffers& weights : weights_) sum += weights.count();
-  return sum;
-}
+std::int64_t StageBuffers::parameters() const { return count_of(weights_); }
 
 std::int64_t StageBuffers::updated() const {
   std::int64_t sum = 0;

@@ -69,10 +69,23 @@ void StageWriter::compute(Compute compute, bool chained) {
   held_.captured = captured_ || chained;
 }
 
-void StageWriter::copy(BufferId from, BufferId to, Dtype dtype, std::int64_t elements) {
+void StageWriter::blend(Dtype dtype, double a, const View& x, double b, const View& y,
+                        const View& z) {
+  compute({.kernel = {.kind = KernelKind::kBlend, .dtype = dtype, .dims = {x.layout.elements()}},
+           .operands = {{.view = x, .access = Access::kRead},
+                        {.view = y, .access = Access::kRead},
+                        {.view = z, .access = Access::kWrite}},
+           .arguments = {.scale = a, .other_scale = b}});
+}
+
+void StageWriter::copy(const View& from, const View& to, Dtype dtype, std::int64_t elements) {
   compute({.kernel = {.kind = KernelKind::kCopy, .dtype = dtype, .dims = {elements}},
-           .operands = {{.view = builder_.whole(from), .access = Access::kRead},
-                        {.view = builder_.whole(to), .access = Access::kWrite}}});
+           .operands = {{.view = from, .access = Access::kRead},
+                        {.view = to, .access = Access::kWrite}}});
+}
+
+void StageWriter::copy(BufferId from, BufferId to, Dtype dtype, std::int64_t elements) {
+  copy(builder_.whole(from), builder_.whole(to), dtype, elements);
 }
 
 void StageWriter::collective(CollectiveOp op, EventId done) {

@@ -56,6 +56,10 @@ class StageWriter {
 
   /// A `chained` kernel takes no CPU time (KernelCall::chained).
   void compute(Compute compute, bool chained = false);
+  /// Emits the elementwise kernel z = a x + b y; z may alias x or y.
+  void blend(Dtype dtype, double a, const View& x, double b, const View& y, const View& z);
+  /// Copies or casts `from` to `to`, timed as `elements` of `dtype`. An empty `from` is zeros.
+  void copy(const View& from, const View& to, Dtype dtype, std::int64_t elements);
   /// Copies or casts one whole buffer to another, timed as `elements` of `dtype`.
   void copy(BufferId from, BufferId to, Dtype dtype, std::int64_t elements);
   /// Starts after the compute issued so far; signals `done`. The result is there after join(done).

@@ -169,7 +169,7 @@ bool stores_fp32_weights(const Step& step) {
   if (!step.traits.fp32_weights || size_of(step.shape.storage()) == 4 || step.needs_deepspeed() ||
       step.traits.fp32_accumulation_copy)
     return false;
-  const bool shards_optimizer = step.sharding.optimizer == Held::kSplit && step.has_replicas();
+  const bool shards_optimizer = step.plan.zero_stage >= 1 && step.has_replicas();
   return step.splits_parameters() ||
          (!shards_optimizer && ends_in_text_decoder(step.model) && !step.holds_scaled_weights());
 }
@@ -356,7 +356,6 @@ Step::Step(const Model& the_model, const Plan& the_plan, const Training& trainin
       plan(the_plan),
       traits(the_traits),
       schedule(the_schedule),
-      sharding(find_sharding(the_plan.zero_stage)),
       optimizer(find_optimizer(training.optimizer)),
       experts(the_plan),
       shape(shape_of(the_model, the_plan, training, the_traits, context)),

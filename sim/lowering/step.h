@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <string>
 
-#include "sim/lowering/replicas/sharding.h"
 #include "sim/model/composition.h"
 #include "sim/model/model.h"
 #include "sim/model/operators.h"
@@ -35,7 +34,6 @@ struct Step {
   const Plan& plan;
   const Traits& traits;
   const Schedule& schedule;
-  const Sharding& sharding;
   const Optimizer& optimizer;
   const ExpertGrid experts;
   LocalShape shape;
@@ -67,6 +65,8 @@ struct Step {
   /// Returns whether frozen weights are stored like trained ones. Under adapters they stay in the
   /// dtype in which they were loaded.
   bool widens_frozen_weights() const;
+  /// Returns the pass that computes the weight gradients.
+  Pass last_pass() const { return schedule.splits_backward ? Pass::kWeights : Pass::kBackward; }
   /// Returns whether FSDP frees a layer's gathered weights between its two passes.
   bool reshards_after_forward() const {
     const bool alternates = is_plain_accumulation(plan) && !plan.experts.overlap;
@@ -140,7 +140,7 @@ struct Step {
   std::int64_t sharers() const { return plan.sharers(); }
   /// Returns whether any weight has replicas. Experts can have them where dense weights have none.
   bool has_replicas() const { return copies() > 1 || (has_expert_grid() && experts.copies > 1); }
-  bool shards_optimizer() const { return sharding.optimizer == Held::kSplit && sharers() > 1; }
+  bool shards_optimizer() const { return plan.zero_stage >= 1 && sharers() > 1; }
   /// The kernels of one microbatch run while tokens of another travel: passes stop where they wait
   /// for these, and go on in turn.
   bool takes_turns() const { return plan.experts.overlap && experts.ranks > 1; }
@@ -152,8 +152,8 @@ struct Step {
   bool moves_shards() const {
     return has_replicas() || uses_fsdp2() || keeps_on_host(Offload::kGradients);
   }
-  bool splits_gradients() const { return sharding.gradients == Held::kSplit && moves_shards(); }
-  bool splits_parameters() const { return sharding.parameters == Held::kSplit && moves_shards(); }
+  bool splits_gradients() const { return plan.zero_stage >= 2 && moves_shards(); }
+  bool splits_parameters() const { return plan.zero_stage == 3 && moves_shards(); }
   /// The plan uses ZeRO++, or an offload that FSDP lacks: FSDP offloads only all training state.
   bool needs_deepspeed() const {
     return (keeps_on_host(Offload::kOptimizer) && !keeps_on_host(Offload::kWeights)) ||
@@ -183,9 +183,7 @@ struct Step {
   /// Returns the elements of each torch.nn.Parameter of a weight. A fused matrix counts as the
   /// separate linear modules that Transformers has for it, unless the stack packs them.
   std::vector<std::int64_t> parameter_sizes(const WeightShape& weight) const;
-  bool uses_fsdp2() const {
-    return traits.fsdp2 && sharding.parameters == Held::kSplit && !needs_deepspeed();
-  }
+  bool uses_fsdp2() const { return traits.fsdp2 && plan.zero_stage == 3 && !needs_deepspeed(); }
   bool uses_megatron_fsdp() const {
     return traits.megatron_core && splits_gradients() && !traits.fsdp2 &&
            !traits.deepspeed_engine && !needs_deepspeed() && !keeps_on_host(Offload::kGradients) &&

@@ -36,7 +36,7 @@ struct Plan {
   std::int64_t cp = 1;              ///< ranks that share each sequence: context parallelism
   std::int64_t virtual_stages = 1;  ///< model chunks per pipeline rank
   bool sequence_parallel = false;   ///< Megatron's: norms and residuals split along the sequence
-  std::int64_t zero_stage = 0;      ///< a row of lowering/replicas/sharding.cpp
+  std::int64_t zero_stage = 0;      ///< 1 shards the optimizer, 2 gradients, 3 weights
   std::string schedule = "one_f_one_b";  ///< a row of schedules/schedules.cpp; pp = 1: accumulation
   std::int64_t micro_batch_size = 1;     ///< sequences
   Recompute recompute = Recompute::kNone;

@@ -94,20 +94,14 @@ class Adafactor {
   /// tensor-parallel group.
   template <typename ViewOf>
   void add_up(EventId added, ViewOf view_of) {
-    std::map<std::string_view, CollectiveOp> by_ranks;
+    std::map<std::string_view, std::vector<View>> by_ranks;
     for (std::size_t t = 0; t < first_.size(); ++t)
-      if (is_split(t)) {
-        const View view = view_of(t);
-        CollectiveOp& op = by_ranks[tensors_[t].group->tensor.name];
-        op.parts.push_back({.from = view, .to = view});
-        op.size += Bytes(4 * view.layout.columns);
-      }
-    for (auto& [name, op] : by_ranks) {
-      op.stream = update_.groups.find(name).stream;
-      op.channel = update_.groups.find(name).channel;
-      op.kind = CollectiveKind::kAllReduce;
-      op.dtype = Dtype::kFp32;
-      writer_.collective(std::move(op), added);
+      if (is_split(t)) by_ranks[tensors_[t].group->tensor.name].push_back(view_of(t));
+    for (const auto& [name, views] : by_ranks) {
+      std::int64_t elements = 0;
+      for (const View& view : views) elements += view.layout.columns;
+      writer_.collective(update_.groups.find(name).all_reduce(views, elements, Dtype::kFp32),
+                         added);
       writer_.join(added);
     }
   }

@@ -44,7 +44,10 @@ class Muon {
 
   void write() {
     for (const UpdatedTensor& tensor : update_.tensors)
-      (is_orthogonalized(tensor) ? matrices_ : others_).push_back(&tensor);
+      if (is_orthogonalized(tensor))
+        matrices_.push_back(&tensor);
+      else
+        others_.push_back(tensor);
     if (!others_.empty()) update_by_adam();
     if (matrices_.empty()) return;
     make_batches();
@@ -116,26 +119,13 @@ class Muon {
 
   void update_by_adam() {
     std::int64_t total = 0;
-    for (const UpdatedTensor* tensor : others_) total += tensor->count;
+    for (const UpdatedTensor& tensor : others_) total += tensor.count;
     const BufferId moments = program_.resident(
         "optimizer.moments_of_others", Bytes(2 * size_of(step_.moment_dtype()) * total),
         step_.moment_dtype(), BufferCategory::kOptimizerState);
-    Compute adam{
-        .kernel = {.kind = KernelKind::kAdam, .dtype = step_.weight_dtype(), .dims = {total}}};
-    adam.operands.push_back({.view = update_.norm, .access = Access::kRead});
-    std::int64_t first = 0;
-    for (const UpdatedTensor* tensor : others_) {
-      const auto operand = [&](const View& view, Access access) {
-        adam.operands.push_back({.view = view, .access = access});
-      };
-      operand(tensor->parameters, Access::kReadWrite);
-      operand(tensor->gradients, Access::kRead);
-      operand(flat_view(moments, tensor->count, first), Access::kReadWrite);
-      operand(flat_view(moments, tensor->count, total + first), Access::kReadWrite);
-      operand(master(*tensor), Access::kReadWrite);
-      first += tensor->count;
-    }
-    writer_.compute(std::move(adam));
+    const Kernel adam{.kind = KernelKind::kAdam, .dtype = step_.weight_dtype(), .dims = {total}};
+    writer_.compute(fused_update(adam, 2, {.moments = moments, .master = update_.state.master},
+                                 update_.norm, others_));
   }
 
   /// Groups the matrices into batches with the same shape and the same tensor-parallel split.
@@ -315,9 +305,7 @@ class Muon {
     // or if there is no source buffer (the copy then writes zeros).
     const bool sized_by_destination = from.own_part || from.buffer == kNone;
     const std::int64_t count = sized_by_destination ? to.layout.elements() : from.layout.elements();
-    writer_.compute({.kernel = {.kind = KernelKind::kCopy, .dtype = stored_, .dims = {count}},
-                     .operands = {{.view = from, .access = Access::kRead},
-                                  {.view = to, .access = Access::kWrite}}});
+    writer_.copy(from, to, stored_, count);
   }
   void exchange(const Batch& batch, CollectiveKind kind, const View& from, const View& to,
                 std::int64_t elements, EventId done) {
@@ -340,7 +328,8 @@ class Muon {
   /// The completion events of the collectives that send matrices to their owner ranks (`there_`)
   /// and return the results (`back_`). Batch b uses index b % kUnderWay.
   std::vector<EventId> there_, back_;
-  std::vector<const UpdatedTensor*> matrices_, others_;
+  std::vector<const UpdatedTensor*> matrices_;
+  std::vector<UpdatedTensor> others_;
   std::vector<Batch> batches_;
   BufferId momentum_ = kNone;
 };

@@ -31,12 +31,7 @@ void NewtonSchulz::blend(double a, const View& x, double b, const View& y, const
     view.layout = Layout::dense(1, view.layout.elements());
     return view;
   };
-  writer_.compute(
-      {.kernel = {.kind = KernelKind::kBlend, .dtype = stored_, .dims = {x.layout.elements()}},
-       .operands = {{.view = flat(x), .access = Access::kRead},
-                    {.view = flat(y), .access = Access::kRead},
-                    {.view = flat(z), .access = Access::kWrite}},
-       .arguments = {.scale = a, .other_scale = b}});
+  writer_.blend(stored_, a, flat(x), b, flat(y), flat(z));
 }
 
 /// Emits the Newton-Schulz iterations that orthogonalize a matrix x. Each iteration is three GEMMs

@@ -58,10 +58,7 @@ void write_one_bit_adam(StageWriter& writer, const Step& step, const StageBuffer
       program.event("signs.exchanged", Scope::kStep));
 
   writer.set_origin(Phase::kOptimizer);
-  writer.compute(
-      {.kernel = {.kind = KernelKind::kCopy, .dtype = Dtype::kFp32, .dims = {elements}},
-       .operands = {{.view = flat_view(sum, elements, 0), .access = Access::kRead},
-                    {.view = flat_view(moments, elements, 0), .access = Access::kWrite}}});
+  writer.copy(flat_view(sum, elements), flat_view(moments, elements), Dtype::kFp32, elements);
   writer.free(sum);
   Compute update{.kernel = {.kind = KernelKind::kFrozenAdam,
                             .dtype = step.weight_dtype(),

@@ -94,10 +94,8 @@ void OptimizerStep::clip() {
 /// those ranks, so that the all-reduce counts it once.
 void OptimizerStep::compute_norm(bool of_experts) {
   Compute norm{.kernel = {.kind = KernelKind::kGradNorm, .dtype = step_.sum_dtype()}};
-  norm.operands.push_back(
-      {.view = {.buffer = of_experts ? buffers_.expert_norm() : buffers_.gradient_norm(),
-                .layout = Layout::dense(1, 1)},
-       .access = Access::kWrite});
+  const BufferId result = of_experts ? buffers_.expert_norm() : buffers_.gradient_norm();
+  norm.operands.push_back({.view = flat_view(result, 1), .access = Access::kWrite});
   for (const WeightPiece& piece : weight_pieces(buffers_.weights())) {
     const ParameterGroup& group = piece.weights->group();
     if (group.is_dense() == of_experts) continue;
@@ -127,8 +125,7 @@ void OptimizerStep::add_norm_of_experts() {
   reduce_norm(buffers_.expert_norm(), all.stream, all.channel, all.reduced);
   writer_.compute(
       {.kernel = {.kind = KernelKind::kAddGradient, .dtype = Dtype::kFp32, .dims = {1}},
-       .operands = {{.view = {.buffer = buffers_.expert_norm(), .layout = Layout::dense(1, 1)},
-                     .access = Access::kRead},
+       .operands = {{.view = flat_view(buffers_.expert_norm(), 1), .access = Access::kRead},
                     {.view = norm_of_all(), .access = Access::kWrite, .add = true}}});
 }
 
@@ -260,30 +257,16 @@ BufferId OptimizerStep::widen_gradients(std::vector<UpdatedTensor>& tensors) {
 
 /// Returns the global gradient norm, or an empty view if the update does not use it.
 View OptimizerStep::norm_of_all() const {
-  if (buffers_.gradient_norm() == kNone || step_.validates_later()) return {};
-  return {.buffer = buffers_.gradient_norm(), .layout = Layout::dense(1, 1)};
+  return step_.validates_later() ? View{} : flat_view(buffers_.gradient_norm(), 1);
 }
 
 /// Returns one fused optimizer kernel that updates all of `tensors`.
 Compute OptimizerStep::update_of(const std::vector<UpdatedTensor>& tensors) const {
-  const std::int64_t total = buffers_.updated();
-  const ParameterGroup& group = *tensors.front().group;
-  Compute update{
-      .kernel = {.kind = group.optimizer->update, .dtype = group.storage, .dims = {total}}};
-  const auto operand = [&](const View& view, Access access) {
-    update.operands.push_back({.view = view, .access = access});
-  };
-  const OptimizerBuffers& state = buffers_.optimizer();
-  operand(norm_of_all(), Access::kRead);
-  for (const UpdatedTensor& tensor : tensors) {
-    operand(tensor.parameters, Access::kReadWrite);
-    operand(tensor.gradients, Access::kRead);
-    for (std::int64_t moment = 0; moment < tensor.group->optimizer->moments; ++moment)
-      operand(flat_view(state.moments, tensor.count, moment * total + tensor.state),
-              Access::kReadWrite);
-    operand(flat_view(state.master, tensor.count, tensor.state), Access::kReadWrite);
-  }
-  return update;
+  const Kernel kernel{.kind = step_.optimizer.update,
+                      .dtype = tensors.front().group->storage,
+                      .dims = {buffers_.updated()}};
+  return fused_update(kernel, step_.optimizer.moments, buffers_.optimizer(), norm_of_all(),
+                      tensors);
 }
 
 void OptimizerStep::gather_parameters() {

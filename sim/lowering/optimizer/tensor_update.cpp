@@ -20,20 +20,33 @@ constexpr std::int64_t kFigures = 2;
 void add_up(StageWriter& writer, const GroupChannels& groups, const RankSet& ranks,
             BufferId figures, std::int64_t first, std::int64_t last, EventId done) {
   if (ranks.size == 1 || first == last) return;
-  const GroupChannel& over = groups.find(ranks.name);
   const std::int64_t count = kFigures * (last - first);
-  const View view{.buffer = figures, .layout = Layout::dense(1, count, kFigures * first)};
-  writer.collective({.stream = over.stream,
-                     .channel = over.channel,
-                     .kind = CollectiveKind::kAllReduce,
-                     .size = Bytes(count * size_of(Dtype::kFp32)),
-                     .dtype = Dtype::kFp32,
-                     .parts = {{.from = view, .to = view}}},
-                    done);
+  const View view = flat_view(figures, count, kFigures * first);
+  writer.collective(groups.find(ranks.name).all_reduce({view}, count, Dtype::kFp32), done);
   writer.join(done);
 }
 
 }  // namespace
+
+Compute fused_update(const Kernel& kernel, std::int64_t moments, const OptimizerBuffers& state,
+                     const View& norm, const std::vector<UpdatedTensor>& tensors) {
+  Compute update{.kernel = kernel};
+  const auto operand = [&](const View& view, Access access) {
+    update.operands.push_back({.view = view, .access = access});
+  };
+  operand(norm, Access::kRead);
+  std::int64_t first = 0;
+  for (const UpdatedTensor& tensor : tensors) {
+    operand(tensor.parameters, Access::kReadWrite);
+    operand(tensor.gradients, Access::kRead);
+    for (std::int64_t moment = 0; moment < moments; ++moment)
+      operand(flat_view(state.moments, tensor.count, moment * kernel.dims[0] + first),
+              Access::kReadWrite);
+    operand(flat_view(state.master, tensor.count, tensor.state), Access::kReadWrite);
+    first += tensor.count;
+  }
+  return update;
+}
 
 void update_tensors(StageWriter& writer, const GroupChannels& groups, const OptimizerBuffers& state,
                     std::vector<UpdatedTensor> tensors, std::int64_t total) {
@@ -56,8 +69,7 @@ void update_tensors(StageWriter& writer, const GroupChannels& groups, const Opti
   for (std::size_t t = 0; t < tensors.size(); ++t) {
     const UpdatedTensor& tensor = tensors[t];
     const View master = flat_view(state.master, tensor.count, tensor.state);
-    const View norms{.buffer = figures,
-                     .layout = Layout::dense(1, kFigures, kFigures * static_cast<std::int64_t>(t))};
+    const View norms = flat_view(figures, kFigures, kFigures * static_cast<std::int64_t>(t));
     for (const Operand& operand :
          {Operand{.view = master.buffer == kNone ? tensor.parameters : master,
          .access = Access::kRead},

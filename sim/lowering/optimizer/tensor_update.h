@@ -24,6 +24,11 @@ struct UpdatedTensor {
   const ParameterGroup* group = nullptr;
 };
 
+/// Returns the elementwise update `kernel` of all `tensors`, which have `moments` moments each.
+/// `norm` is the global gradient norm, if gradients are clipped.
+Compute fused_update(const Kernel& kernel, std::int64_t moments, const OptimizerBuffers& state,
+                     const View& norm, const std::vector<UpdatedTensor>& tensors);
+
 /// Emits an optimizer update that needs per-tensor norms, such as LAMB's, for `tensors`, which have
 /// `total` elements. The update directions are stored in the gradient buffers, so the gradients are
 /// overwritten.

@@ -103,8 +103,7 @@ class StepsOfPass {
   }
 
   void reduce_behind(std::size_t graph) {
-    const Pass last = step_.schedule.splits_backward ? Pass::kWeights : Pass::kBackward;
-    if (!step_.splits_gradients() || pass_ != last) return;
+    if (!step_.splits_gradients() || pass_ != step_.last_pass()) return;
     if (step_.defers_grad_sync() && !role_.last) return;
     // Add this graph to the bucket. Backward passes visit the graphs in reverse order, so it
     // becomes the bucket's first graph.

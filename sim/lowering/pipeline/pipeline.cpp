@@ -46,20 +46,13 @@ GraphWeights weights_of(const GraphInstance& instance, const ChunkBuffers& chunk
   for (const WeightBuffers* weights : instance.weights_that(&WeightBuffers::reduces))
     if (weights->group().trained()) result.trained += weights->count();
   const GraphInstance& head = chunk.graphs.back();
-  const bool holds_head = &instance == &chunk.graphs.front() &&
-                          !std::ranges::all_of(head.weights, &WeightBuffers::gathers);
-  result.holds_head = holds_head;
+  result.holds_head = &instance == &chunk.graphs.front() &&
+                      !std::ranges::all_of(head.weights, &WeightBuffers::gathers);
   result.is_root = instance.graph().input == kNoTensor || instance.graph().output == kNoTensor;
   for (const WeightBuffers& weights : instance.weights)
     result.has_mtp_unit |= weights.group().of_mtp_layer == true;
-  result.read_backward = holds_head || instance.has_backward_kernels();
+  result.read_backward = result.holds_head || instance.has_backward_kernels();
   return result;
-}
-
-/// Returns the pass that computes the weight gradients: kWeights if the schedule splits the
-/// backward pass, and otherwise kBackward.
-Pass last_pass(const Step& step) {
-  return step.schedule.splits_backward ? Pass::kWeights : Pass::kBackward;
 }
 
 const char* cargo_of(Pass pass) { return pass == Pass::kForward ? "activation" : "gradient"; }
@@ -115,11 +108,6 @@ void PipelineStage::find_parts(const ModelGraphs& graphs, const std::vector<Chun
     if (part + 1 < count && place(part + 1).stage != at_.stage)
       here.output = &ways_[place(part + 1).back];
   }
-}
-
-Program PipelineStage::lower(const std::vector<Action>& actions) && {
-  write_blocks();
-  return program(at_, actions, true);
 }
 
 void PipelineStage::write_blocks() {
@@ -207,7 +195,8 @@ void PipelineStage::write_versions(Pass pass, std::uint32_t chunk) {
       write_backward(chunk, role, std::move(name));
     else
       write_weights(chunk, role, std::move(name));
-    return parts_since(begin);
+    const auto end = static_cast<BlockId>(writer_.program().facts().blocks.size());
+    return PassParts{.first = begin, .count = end - begin};
   };
   const bool keeps_weights = step_.keeps_weights_gathered() || step_.keeps_root_gathered();
   const bool defers = step_.defers_grad_sync();
@@ -216,7 +205,7 @@ void PipelineStage::write_versions(Pass pass, std::uint32_t chunk) {
                                                           keeps_weights || step_.has_second_copy()
                                                     : defers;
   const bool last_differs =
-      (pass == last_pass(step_) && reduces) || (pass == Pass::kBackward && keeps_weights);
+      (pass == step_.last_pass() && reduces) || (pass == Pass::kBackward && keeps_weights);
   Passes& versions = passes(pass, chunk);
   versions.usual = write({}, "");
   if (first_differs) versions.first = write({.first = true}, ".first_microbatch");
@@ -258,7 +247,7 @@ void PipelineStage::write_graphs(Pass pass, const ChunkBuffers& buffers, Microba
   if (buffers.graphs.empty()) return;
   // Gradients become final in the last microbatch, so only then can a graph's backward pass start
   // the reduction of a gradient bucket.
-  const bool reduces = role.last && pass == last_pass(step_);
+  const bool reduces = role.last && pass == step_.last_pass();
   scaled_weights_.share_maxima(buffers, pass);
   deepspeed_.begin_pass(buffers, pass);
   std::vector<GraphWeights> weights;
@@ -296,7 +285,7 @@ void PipelineStage::write_graphs(Pass pass, const ChunkBuffers& buffers, Microba
         .write(pass, [&](const Operator& op, bool has_ended) {
           deepspeed_.after_weight_gradients(op, has_ended);
         });
-    if (pass == last_pass(step_)) sharded_weights_.after_weight_gradients(graph, role);
+    if (pass == step_.last_pass()) sharded_weights_.after_weight_gradients(graph, role);
     scaled_weights_.give_back(graph, pass);
     autocast_.after(graph, pass);
     for (const BufferId buffer : held) writer_.free(buffer);
@@ -448,13 +437,14 @@ void PipelineStage::write_send(Pass pass, std::uint32_t chunk, BufferId leaves, 
                   .tag = all_parts_ + tag,
                   .buffer = of_teacher},
                  {.waits_for = waits});
-  program.send(side.stream,
-               {.channel = side.channel,
-                .size = message_size(leaves),
-                .tag = tag,
-                .buffer = leaves,
-                .own_part = part_sent()},
-               {.waits_for = std::move(waits), .signals = messages.sent});
+  program.send(
+      side.stream,
+      {.channel = side.channel,
+       .size = message_size(leaves),
+       .tag = tag,
+       .buffer = leaves,
+       .own_part = step_.gathers_messages() ? std::optional(Channel::kTensor) : std::nullopt},
+      {.waits_for = std::move(waits), .signals = messages.sent});
   if (step_.traits.p2p_overlap) {
     program.free(leaves, side.stream, {});
     if (of_teacher != kNone) program.free(of_teacher, side.stream, {});
@@ -494,19 +484,9 @@ void PipelineStage::gather_arrival(const Messages& messages, BufferId whole) {
   writer_.free(messages.part);
 }
 
-std::optional<Channel> PipelineStage::part_sent() const {
-  if (step_.gathers_messages()) return Channel::kTensor;
-  return {};
-}
-
 Bytes PipelineStage::message_size(BufferId whole) {
   const Bytes size = writer_.program().size_of(whole);
   return step_.gathers_messages() ? size / step_.plan.tp : size;
-}
-
-PassParts PipelineStage::parts_since(BlockId first) {
-  const std::size_t blocks = writer_.program().facts().blocks.size();
-  return {.first = first, .count = static_cast<std::uint32_t>(blocks - first)};
 }
 
 [[gnu::always_inline]] inline PipelineStage::Passes& PipelineStage::passes(const Action& action) {

@@ -38,12 +38,9 @@ class PipelineStage {
   PipelineStage(const Step& step, const ModelGraphs& graphs, const std::vector<Chunk>& parts,
                 std::span<const GroupRow> groups, const StagePosition& at);
 
-  Program lower(const std::vector<Action>& actions) &&;
-
-  /// write_blocks() and program() do the work of lower() in two phases, so that pipeline stages
-  /// with identical ops (alike_stages.h) can share the first phase. Call write_blocks() once to
-  /// emit the ops, and then program() for each stage. Set `is_last` in the final call, which moves
-  /// the ops out of this object.
+  /// Call write_blocks() once to emit the ops, and then program() for each of the pipeline stages
+  /// that have these ops (alike_stages.h). Set `is_last` in the final call, which moves the ops out
+  /// of this object.
   void write_blocks();
   Program program(const StagePosition& at, const std::vector<Action>& actions, bool is_last);
 
@@ -119,11 +116,7 @@ class PipelineStage {
   std::vector<EventId> arrivals(const Messages& messages) const;
   void gather_arrival(const Messages& messages, BufferId whole);
   Bytes message_size(BufferId whole);
-  std::optional<Channel> part_sent() const;
 
-  /// Returns the range of blocks (op sequences) from `first` to the most recently emitted block.
-  /// Together they form one pass.
-  PassParts parts_since(BlockId first);
   const PassParts& parts_of(const Action& action);
   /// Prepares the weights of the consecutive passes `now`. It gathers the virtual stages that run
   /// next, and releases all others. An empty `now` ends the step.

@@ -70,11 +70,9 @@ class CompressedSum {
   View whole(BufferId buffer) const { return flat_view(buffer, elements_); }
 
   using Operands = std::vector<Operand>;
-  void compute(KernelKind kind, KernelDims dims, Operands operands,
-               KernelArguments arguments = {}) {
+  void compute(KernelKind kind, KernelDims dims, Operands operands) {
     writer_.compute({.kernel = {.kind = kind, .dtype = Dtype::kFp32, .dims = dims},
-                     .operands = std::move(operands),
-                     .arguments = arguments});
+                     .operands = std::move(operands)});
   }
 
   /// Calls visit(view, offset, count) for each contiguous range of gradients. `offset` is the
@@ -105,11 +103,6 @@ class CompressedSum {
       operands.push_back({.view = gradient, .access = Access::kWrite});
     });
     compute(KernelKind::kCopy, {elements_}, std::move(operands));
-  }
-  void clear_sum() {
-    compute(
-        KernelKind::kCopy, {elements_},
-        {{.view = {}, .access = Access::kRead}, {.view = whole(sum_), .access = Access::kWrite}});
   }
 
   void gather(const std::vector<std::pair<BufferId, BufferId>>& buffers, Dtype dtype) {
@@ -143,17 +136,14 @@ class CompressedSum {
             {{.view = whole(error_), .access = Access::kRead},
              {.view = flat_view(indices, kept), .access = Access::kWrite},
              {.view = flat_view(values, kept), .access = Access::kWrite}});
-    compute(KernelKind::kBlend, {kept},
-            {{.view = flat_view(values, kept), .access = Access::kRead},
-             {.view = flat_view(values, kept), .access = Access::kRead},
-             {.view = flat_view(negative, kept), .access = Access::kWrite}},
-            {.scale = -1, .other_scale = 0});
+    const View selected = flat_view(values, kept);
+    writer_.blend(Dtype::kFp32, -1, selected, 0, selected, flat_view(negative, kept));
     add_sparse(indices, negative, 0, kept, error_);
     writer_.free(negative);
     const BufferId all_indices = temporary("top_k.all_indices", ranks * kept, Dtype::kFp32),
                    all_values = temporary("top_k.all_values", ranks * kept, Dtype::kFp32);
     gather({{indices, all_indices}, {values, all_values}}, Dtype::kFp32);
-    clear_sum();
+    writer_.copy(View{}, whole(sum_), Dtype::kFp32, elements_);
     for (std::int64_t rank = 0; rank < ranks; ++rank)
       add_sparse(all_indices, all_values, rank * kept, kept, sum_);
     for (const BufferId buffer : {indices, values, all_indices, all_values}) writer_.free(buffer);
@@ -177,11 +167,7 @@ class CompressedSum {
              {.view = whole(codes), .access = Access::kWrite},
              {.view = flat_view(scale, scales), .access = Access::kWrite}});
     dequantize(codes, scale, 0, false);
-    compute(KernelKind::kBlend, {elements_},
-            {{.view = whole(error_), .access = Access::kRead},
-             {.view = whole(sum_), .access = Access::kRead},
-             {.view = whole(error_), .access = Access::kWrite}},
-            {.scale = 1, .other_scale = -1});
+    writer_.blend(Dtype::kFp32, 1, whole(error_), -1, whole(sum_), whole(error_));
     const BufferId all_codes = temporary("int8.all_codes", ranks * elements_, Dtype::kFp8),
                    all_scales = temporary("int8.all_scales", ranks * scales, Dtype::kFp32);
     gather({{codes, all_codes}}, Dtype::kFp8);
@@ -328,11 +314,8 @@ class CompressedSum {
                {}});
     copy_vectors(p, sum_, true);
     // Error feedback: each of the n replicas subtracts 1/n of the decompressed sum from its error.
-    compute(kBlend, {elements_},
-            {{.view = whole(error_), .access = Access::kRead},
-             {.view = whole(sum_), .access = Access::kRead},
-             {.view = whole(error_), .access = Access::kWrite}},
-            {.scale = 1, .other_scale = -1 / static_cast<double>(step_.copies())});
+    const double share = 1 / static_cast<double>(step_.copies());
+    writer_.blend(Dtype::kFp32, 1, whole(error_), -share, whole(sum_), whole(error_));
     writer_.free(p);
   }
 

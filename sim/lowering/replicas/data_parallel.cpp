@@ -17,8 +17,7 @@ DataParallel::DataParallel(StageWriter& writer, const Step& step, const StageBuf
       reduced_(writer.program().event("gradients.reduced", Scope::kStep)),
       embedding_reduced_(writer.program().event("embedding.reduced", Scope::kStep)),
       optimizer_(writer, step, buffers, groups, host, reduced_),
-      partial_reduced_(writer.program().event("partial.reduced", Scope::kStep)),
-      shard_groups_(writer, step, groups) {}
+      partial_reduced_(writer.program().event("partial.reduced", Scope::kStep)) {}
 
 void DataParallel::gradients_ready(const GraphInstance& instance, bool several_buckets) {
   for (const WeightBuffers& weights : buffers_.completed_by(instance))
@@ -86,7 +85,8 @@ void DataParallel::reduce(const std::vector<WeightBuffers>& weights) {
                         .parts = std::move(parts)},
                        reduced);
   }
-  await(shard_groups_.add_up(own, group.updated(elements), group.reduced, reduced));
+  await(reduce_across_groups(writer_, step_, groups_, own, group.updated(elements), group.reduced,
+                             reduced));
 }
 
 void DataParallel::shards_ready(std::span<const GraphInstance> graphs) {
@@ -100,7 +100,9 @@ void DataParallel::shards_ready(std::span<const GraphInstance> graphs) {
     for (const WeightPiece& piece : weight_pieces(completed))
       elements += shards.emplace_back(own_gradients(piece)).layout.elements();
   }
-  if (!shards.empty()) await(shard_groups_.add_up(shards, elements, step_.sum_dtype(), kNone));
+  if (!shards.empty())
+    await(
+        reduce_across_groups(writer_, step_, groups_, shards, elements, step_.sum_dtype(), kNone));
 }
 
 void DataParallel::await(EventId summed) {
@@ -233,24 +235,16 @@ void DataParallel::reduce_copies() {
 /// subsequent kernels wait for the result. `only_shards` omits what ZeRO-1 has left unreduced.
 void DataParallel::sum_in_place(const std::vector<WeightPiece>& pieces, const GroupChannel& group,
                                 EventId done, bool only_shards) {
-  const Dtype dtype = step_.sum_dtype();
-  std::vector<CollectivePart> parts;
+  std::vector<View> views;
   std::int64_t elements = 0;
   for (const WeightPiece& piece : pieces) {
     const bool of_shard = only_shards || step_.splits_gradients();
-    const View view = of_shard ? own_gradients(piece)
-                               : WeightBuffers::run_in(piece.weights->gradients, *piece.run);
-    parts.push_back({.from = view, .to = view});
+    views.push_back(of_shard ? own_gradients(piece)
+                             : WeightBuffers::run_in(piece.weights->gradients, *piece.run));
     elements += of_shard ? piece.weights->group().updated(piece.run->count) : piece.run->count;
   }
   writer_.set_origin(Phase::kGradientSync);
-  writer_.collective({.stream = group.stream,
-                      .channel = group.channel,
-                      .kind = CollectiveKind::kAllReduce,
-                      .size = Bytes(elements * size_of(dtype)),
-                      .dtype = dtype,
-                      .parts = std::move(parts)},
-                     done);
+  writer_.collective(group.all_reduce(views, elements, step_.sum_dtype()), done);
   writer_.join(done);
 }
 

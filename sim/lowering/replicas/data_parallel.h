@@ -87,7 +87,6 @@ class DataParallel {
   EventId reduced_, embedding_reduced_;
   OptimizerStep optimizer_;
   EventId partial_reduced_;
-  ShardGroups shard_groups_;
   /// Events that the most recently started reductions signal.
   std::vector<EventId> summed_;
   std::vector<WeightBuffers> bucket_, expert_bucket_;

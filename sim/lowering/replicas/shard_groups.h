@@ -10,23 +10,11 @@
 
 namespace stepcast {
 
-class ShardGroups {
- public:
-  /// Creates an object that emits HSDP's gradient all-reduce across shard groups. Keeps references
-  /// to its arguments.
-  ShardGroups(StageWriter& writer, const Step& step, const GroupChannels& groups)
-      : writer_(writer), step_(step), groups_(groups) {}
-
-  /// All-reduces this rank's gradient shards across HSDP shard groups, after `reduced` signals the
-  /// end of the reduction within its group. Returns the event that signals the result, or `reduced`
-  /// if there is only one group.
-  EventId add_up(const std::vector<View>& parts, std::int64_t elements, Dtype dtype,
-                 EventId reduced);
-
- private:
-  StageWriter& writer_;
-  const Step& step_;
-  const GroupChannels& groups_;
-};
+/// All-reduces this rank's gradient shards across HSDP shard groups, after `reduced` signals the
+/// end of the reduction within its group. Returns the event that signals the result, or `reduced`
+/// if there is only one group.
+EventId reduce_across_groups(StageWriter& writer, const Step& step, const GroupChannels& groups,
+                             const std::vector<View>& parts, std::int64_t elements, Dtype dtype,
+                             EventId reduced);
 
 }  // namespace stepcast

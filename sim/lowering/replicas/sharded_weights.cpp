@@ -80,11 +80,7 @@ std::int64_t elements_outside_bucket(const Step& step, std::span<const GraphInst
 
 ShardedWeights::ShardedWeights(StageWriter& writer, const Step& step, const StageBuffers& buffers,
                                const GroupChannels& groups, StateOffload& host)
-    : writer_(writer),
-      step_(step),
-      groups_(groups),
-      shard_groups_(writer, step, groups),
-      host_(host) {
+    : writer_(writer), step_(step), groups_(groups), host_(host) {
   ProgramBuilder& program = writer.program();
   std::size_t graphs = 0;
   for (const ChunkBuffers& chunk : buffers.chunks()) graphs = std::max(graphs, chunk.graphs.size());
@@ -398,7 +394,8 @@ void ShardedWeights::reduce(Graphs graphs) {
   summed_ = reduced;
   for (const auto& [views, elements] : shards)
     if (!views.empty() && !step_.defers_all_reduce())
-      summed_ = shard_groups_.add_up(views, elements, step_.reduced_dtype(), reduced);
+      summed_ = reduce_across_groups(writer_, step_, groups_, views, elements,
+                                     step_.reduced_dtype(), reduced);
 }
 
 void ShardedWeights::add(Graphs graphs) {

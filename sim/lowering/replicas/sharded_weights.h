@@ -72,7 +72,6 @@ class ShardedWeights {
   StageWriter& writer_;
   const Step& step_;
   const GroupChannels& groups_;
-  ShardGroups shard_groups_;
   StateOffload& host_;
   /// The completion events of weight all-gathers. Successive all-gathers use them in rotation: a
   /// wait refers to an event's most recent signal, so concurrent all-gathers cannot share an event.

@@ -28,7 +28,7 @@ class SignsWriter {
                    their_scales = floats("signs.scales_of_part", what_.ranks);
     pack(what_.from, what_.elements, codes, scales);
     unpack(codes, scales, what_.ranks, what_.sum);
-    take_away(what_.from, what_.sum, what_.elements, what_.from);
+    take_away(what_.from, what_.sum, what_.elements);
     exchange(CollectiveKind::kAllToAll, codes, their_codes);
     exchange(CollectiveKind::kAllToAll, scales, their_scales);
 
@@ -44,7 +44,7 @@ class SignsWriter {
     if (what_.keeps_rest) {
       const BufferId sent = floats("signs.sent", part_);
       unpack(own_codes, own_scale, 1, sent);
-      take_away(rest, sent, part_, rest);
+      take_away(rest, sent, part_);
       writer_.free(sent);
     } else {
       writer_.free(rest);
@@ -67,11 +67,9 @@ class SignsWriter {
     return temporary(name, elements / 8, Dtype::kFp8);
   }
 
-  void compute(KernelKind kind, KernelDims dims, std::vector<Operand> operands,
-               KernelArguments arguments = {}) {
+  void compute(KernelKind kind, KernelDims dims, std::vector<Operand> operands) {
     writer_.compute({.kernel = {.kind = kind, .dtype = Dtype::kFp32, .dims = dims},
-                     .operands = std::move(operands),
-                     .arguments = arguments});
+                     .operands = std::move(operands)});
   }
   void pack(BufferId x, std::int64_t elements, BufferId codes, BufferId scales) {
     compute(KernelKind::kPackSigns, {elements, part_},
@@ -88,12 +86,9 @@ class SignsWriter {
          {.view = flat_view(scales, parts, first), .access = Access::kRead},
          {.view = flat_view(x, parts * part_), .access = Access::kWrite, .add = add}});
   }
-  void take_away(BufferId x, BufferId y, std::int64_t elements, BufferId to) {
-    compute(KernelKind::kBlend, {elements},
-            {{.view = flat_view(x, elements), .access = Access::kRead},
-             {.view = flat_view(y, elements), .access = Access::kRead},
-             {.view = flat_view(to, elements), .access = Access::kWrite}},
-            {.scale = 1, .other_scale = -1});
+  void take_away(BufferId x, BufferId y, std::int64_t elements) {
+    const View from = flat_view(x, elements);
+    writer_.blend(Dtype::kFp32, 1, from, -1, flat_view(y, elements), from);
   }
   void exchange(CollectiveKind kind, BufferId from, BufferId to) {
     exchange_buffers(writer_, kind, Stream::kData, Channel::kData, from, to, exchanged_);

@@ -93,12 +93,7 @@ class SiteMeans {
   }
 
   void start_sum(const View& view) {
-    writer_.collective({.stream = sites_.stream,
-                        .channel = sites_.channel,
-                        .kind = CollectiveKind::kAllReduce,
-                        .size = Bytes(view.layout.elements() * size_of(wire_dtype_)),
-                        .dtype = wire_dtype_,
-                        .parts = {{.from = view, .to = view}}},
+    writer_.collective(sites_.all_reduce({view}, view.layout.elements(), wire_dtype_),
                        sites_.reduced);
   }
   /// All-reduces `buffer` across the sites. It is cast to `wire_dtype_` for the transfer.

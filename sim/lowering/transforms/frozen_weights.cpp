@@ -12,11 +12,6 @@ namespace {
 using Source = OperandRef::Source;
 using When = SlotExchange::When;
 
-bool is_backward(When when) {
-  return when == When::kBeforeBackward || when == When::kAfterBackward ||
-         when == When::kAmidBackward;
-}
-
 /// Dead-code elimination for one operator's backward pass. A kernel stays if it writes the loss, a
 /// trainable weight's gradient, a needed input gradient, or a tensor that a remaining kernel reads.
 class Pruner {
@@ -160,7 +155,7 @@ void leave_out_gradients(OperatorGraph& graph, bool behind_trained, bool linears
       op.backward.clear();
       op.wgrad.clear();
       op.saved.clear();
-      std::erase_if(op.exchanges, [](const SlotExchange& e) { return is_backward(e.when); });
+      std::erase_if(op.exchanges, is_in_backward);
     }
     // Move the inputs that need no gradient from `op.inputs` to `op.constants`.
     const auto unread = std::stable_partition(op.inputs.begin(), op.inputs.end(),
