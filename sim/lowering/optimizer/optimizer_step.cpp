@@ -195,11 +195,11 @@ void OptimizerStep::update() {
 /// that were used least recently. So if any moments do not fit, all of them are paged in and out.
 void OptimizerStep::page_moments() {
   Program& program = writer_.program().facts();
-  Bytes moments{0};
+  Bytes moments{0};  // Other state, such as the error of gradient compression, is never paged.
   for (BufferId id = 0; id < program.buffers.size(); ++id)
-    if (const Buffer& buffer = program.buffers[id];
-        buffer.category == BufferCategory::kOptimizerState && buffer.resident && !buffer.on_host &&
-        id != buffers_.optimizer().master)
+    if (const Buffer& buffer = program.buffers[id]; buffer.name.starts_with("optimizer.") &&
+                                                    buffer.resident && !buffer.on_host &&
+                                                    id != buffers_.optimizer().master)
       moments += buffer.size;
   program.evictable = moments;
   if (!step_.pages_optimizer || moments == Bytes(0)) return;
