@@ -7,6 +7,7 @@
 #include <limits>
 #include <numeric>
 #include <span>
+#include <string>
 #include <vector>
 
 #include "sim/compute/dims.h"
@@ -130,14 +131,16 @@ void save_inputs_of_attention(OperatorGraph& graph) {
     if (!op.attention_core || op.forward.empty()) continue;
     const Kernel& kernel = op.forward.front().kernel;
     if (kernel.kind != KernelKind::kFlashAttentionForward) continue;
+    // A frozen layer's graph is a copy of a graph that has the tensor already.
+    const std::string name = op.name + ".cached_inputs";
+    if (graph.tensors[op.outputs.back()].name == name) continue;
     const AttentionDims dims = attention_dims(kernel);
     const std::int64_t queries_and_keys =
         dims.batch * (dims.heads * dims.queries + dims.kv_heads * dims.keys) * dims.head_dim;
     op.outputs.push_back(static_cast<TensorId>(graph.tensors.size()));
     op.saved.push_back(op.outputs.back());
-    graph.tensors.push_back({.name = op.name + ".cached_inputs",
-                             .elements = queries_and_keys + viewed,
-                             .dtype = kernel.dtype});
+    graph.tensors.push_back(
+        {.name = name, .elements = queries_and_keys + viewed, .dtype = kernel.dtype});
   }
 }
 
