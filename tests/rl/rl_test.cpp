@@ -44,6 +44,28 @@ TEST(Rl, RecomputationLengthensOnlyTheUpdate) {
   EXPECT_NEAR((with.update - without.update) / with.forward, 0.6, 0.06);
 }
 
+// ZeRO-1 all-gathers the weights once for each update, wherever the plan places that all-gather.
+TEST(Rl, LogProbabilitiesDoNotGatherUpdatedWeights) {
+  std::vector<std::string> changes = {"stack=megatron-core", "plan.zero_stage=1",
+                                      "plan.overlap_grad_reduce=true"};
+  const Seconds plain = rl_work(grpo(changes)).trainer.forward;
+  changes.emplace_back("plan.overlap_param_gather=true");
+  EXPECT_EQ(rl_work(grpo(changes)).trainer.forward, plain);
+}
+
+TEST(Rl, InterleavedPipelinesTakeLayoutsAndLargeGroups) {
+  // Without interleaving, the 22 layers do not split evenly into 4 stages.
+  EXPECT_NO_THROW(
+      predicted({"stack=megatron-core", "model.num_layers=22", "plan.zero_stage=1", "plan.dp=2",
+                 "plan.pp=4", "plan.schedule=interleaved", "plan.virtual_stages=2",
+                 "plan.embedding_as_layer=true", "plan.loss_as_layer=true"}));
+  // An update has 128 sequences of 700 tokens, or 12 microbatches: more than a group, unlike 2 *
+  // pp.
+  EXPECT_NO_THROW(predicted({"stack=megatron-core", "plan.zero_stage=1", "plan.dp=4", "plan.pp=2",
+                             "plan.schedule=interleaved", "plan.virtual_stages=2",
+                             "plan.microbatch_group_size=6"}));
+}
+
 TEST(Rl, APoolOneStepAheadHidesTheShorterSide) {
   const std::vector<std::string> pool = {"rl.generation.gpus=4", "plan.dp=4"};
   std::vector<std::string> ahead = pool;

@@ -5,6 +5,7 @@
 #include <numeric>
 
 #include "sim/lowering/forward_only.h"
+#include "sim/plan/stage_plan.h"
 #include "sim/predict/step_mix.h"
 #include "sim/stepcast.h"
 
@@ -117,6 +118,8 @@ Scenario with_microbatches(Scenario trainer, const SequenceMoments& lengths, dou
 ///   T(M) = T(2h) + (T(2h) - T(h)) (M - 2h) / h.
 Seconds forward_time(Scenario trainer, const SequenceMoments& lengths, const Microbatches& all) {
   trainer.plan = forward_first(trainer.plan);
+  trainer.traits.stage_balance = trainer.plan.stage_balance.value_or(trainer.traits.stage_balance);
+  trainer.plan.replicas.overlap_param_gather = false;  // The update's time includes the all-gather.
   const std::int64_t half = trainer.plan.pp + 1, simulated = std::min(all.count, 2 * half);
   trainer = with_microbatches(std::move(trainer), lengths, all.mean_tokens, simulated);
   const Job job = write_programs(trainer);
@@ -165,10 +168,12 @@ TrainerMemory trainer_memory(const RlScenario& scenario, const SequenceMoments& 
   const Plan& plan = scenario.trainer.plan;
   const Microbatches all =
       microbatches_of(scenario, lengths, scenario.rl.minibatches, update_rule(scenario));
-  // Use at most 2 * pp microbatches. The pipeline has then reached its steady state, so more
+  // Use at most two groups of microbatches. The pipeline has then reached its steady state, so more
   // microbatches would not raise the peak memory.
-  const Scenario largest = with_microbatches(scenario.trainer, lengths, all.max_tokens,
-                                             std::min(all.count, 2 * plan.pp));
+  const std::int64_t group =
+      std::max(plan.pp, plan.stages ? plan.stages->microbatch_group_size : 0);
+  const Scenario largest =
+      with_microbatches(scenario.trainer, lengths, all.max_tokens, std::min(all.count, 2 * group));
   const Report report = predict_memory(largest, write_programs(largest));
   const StageMemory& stage = report.memory[report.fullest_stage];
   const Bytes weights = stage.peak.resident[static_cast<std::size_t>(BufferCategory::kParameters)];
