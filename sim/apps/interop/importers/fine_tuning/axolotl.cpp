@@ -49,7 +49,7 @@ void read_axolotl_targets(Config& config, FineTune& tune) {
     for (const std::string& module : config.words("lora_target_modules"))
       if (module == "lm_head")
         adapters.targets.push_back(module);
-      else if (module == "embed_tokens")
+      else if (module.ends_with("embed_tokens"))
         tune.leave_out("lora_target_modules: the adapter on embed_tokens");
   } else {
     if (config.has("lora_target_parameters")) adapters.targets.clear();
@@ -90,8 +90,9 @@ void read_axolotl_batching(Config& config, FineTune& tune) {
   if (packs) lengths.batching = Batching::kPacked;
   if (config.has("pretraining_dataset") || config.has_below("pretraining_dataset.")) {
     lengths.too_long = TooLong::kCut;
+    tune.cuts_before_concatenating = !packs;
     if (packs ? !config.on_unless_null("pretrain_multipack_attn")
-              : config.on("pretraining_sample_concatenation", true))
+              : config.on("pretraining_sample_concatenation"))
       lengths.batching = Batching::kConcatenated;
   }
   // Derive the accumulation steps from batch_size, which axolotl defines as the microbatch size
