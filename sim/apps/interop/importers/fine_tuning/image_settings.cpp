@@ -27,6 +27,11 @@ void read_image_settings(Config& config, bool is_frozen, FineTune& tune) {
     if (images.pixels == 0)
       config.refuse("image_size", ": must be a side or two sides in pixels", /*unsupported=*/false);
   }
+  // In LLaMA-Factory, and with ms-swift's all-linear, a frozen language model gets no adapters.
+  // Other programs freeze it in order to train its adapters.
+  const bool freezes_adapters = is_frozen && tune.run.model.vision &&
+                                (config.has("freeze_language_model") ||
+                                 std::ranges::count(tune.adapters.targets, "all_linear") > 0);
   // Also treat the vision tower as frozen if the LoRA targets select only the language model, for
   // example with a regular expression. A plain list of module names would match the tower too.
   is_frozen |= config.on("freeze_mm_modules") || tune.adapts_only_text;
@@ -36,7 +41,7 @@ void read_image_settings(Config& config, bool is_frozen, FineTune& tune) {
       is_part_frozen(config, "freeze_multi_modal_projector freeze_merger freeze_aligner",
                      "tune_mm_mlp", is_frozen);
   if (is_part_frozen(config, "freeze_language_model freeze_llm", "tune_mm_llm", false) &&
-      !tune.has_adapters())
+      (!tune.has_adapters() || freezes_adapters))
     config.refuse(config.first_of("freeze_language_model freeze_llm tune_mm_llm"),
                   ": training only the vision tower is not supported");
   tune.uses_flash_package = is_listed(

@@ -131,8 +131,9 @@ void read_llama_factory_kernels(Config& config, FineTune& tune) {
     tune.leave_out("use_eaft_loss: the fp32 copy of the logits from which it computes entropies");
   if (config.choice("flash_attn", kFlashAttnIsOff, "auto"))
     run.choices.emplace_back("attention", "unfused");
-  if (!config.on("disable_gradient_checkpointing")) run.plan.recompute = Recompute::kFull;
-  run.plan.replicas.offload_activations = config.on("use_unsloth_gc");
+  const bool checkpoints = !config.on("disable_gradient_checkpointing");
+  if (checkpoints) run.plan.recompute = Recompute::kFull;
+  run.plan.replicas.offload_activations = config.on("use_unsloth_gc") && checkpoints;
   if (config.on("use_unsloth")) use_unsloth(/*checkpoints=*/true, tune);
 }
 
