@@ -47,7 +47,12 @@ void read_swift_data(Config& config, FineTune& tune) {
   if (packs) tune.lengths.batching = Batching::kPacked;
   tune.data_files = config.words("dataset");
   const double held_out = config.number("split_dataset_ratio", 0);
+  // The run evaluates whenever it saves, by default. Without evaluation, nothing is split off.
+  const std::string strategy = config.first_of("eval_strategy save_strategy");
+  if (config.has(strategy) && !config.is_used(strategy)) return;
   if (!config.has("val_dataset")) tune.held_out = held_out;
+  if (held_out > 0 || config.has("val_dataset"))
+    config.add({.name = "eval_strategy", .values = {"steps"}});
 }
 
 /// Reads the maximum image size. For Qwen models, ms-swift takes it from the environment variable
@@ -78,9 +83,9 @@ void read_swift_sequence_parallelism(Config& config, FineTune& tune) {
                      : head_ranks == 1     ? ContextExchange::kRing
                                            : ContextExchange::kTwoLevel;
   if (plan.cp_exchange == ContextExchange::kTwoLevel) plan.cp_heads = head_ranks;
-  // The ring splits a sequence into two pieces per rank, and ms-swift pads it for that.
+  // ms-swift pads a sequence to fit the ranks, and a plan has two pieces per rank.
   std::int64_t& seq_len = tune.run.training.seq_len;
-  if (head_ranks < plan.cp) seq_len += (2 * plan.cp - seq_len % (2 * plan.cp)) % (2 * plan.cp);
+  seq_len += (2 * plan.cp - seq_len % (2 * plan.cp)) % (2 * plan.cp);
 }
 
 /// Applies the kind of activation checkpoints that ms-swift selects. The sharding in `tune` must
@@ -93,13 +98,11 @@ void read_swift_checkpointing(Config& config, FineTune& tune) {
     return tune.set_switch("checkpoints_submodules", true);
   }
   const bool is_ddp = tune.distribution == Distribution::kDdp && tune.num_gpus() > 1;
-  if (config.on("gradient_checkpointing_kwargs.use_reentrant", !is_ddp) &&
-      config.on_unless_null("gradient_checkpointing"))
+  const bool checkpoints = config.on_unless_null("gradient_checkpointing");
+  if (config.on("gradient_checkpointing_kwargs.use_reentrant", !is_ddp) && checkpoints)
     tune.set_switch("checkpoint_early_stop", false);
   if (tune.run.model.vision && !tune.images.freeze_tower &&
-      config.on("vit_gradient_checkpointing", true) !=
-          config.on_unless_null("gradient_checkpointing") &&
-      config.has("vit_gradient_checkpointing"))
+      config.on("vit_gradient_checkpointing", checkpoints) != checkpoints)
     tune.leave_out("vit_gradient_checkpointing: the vision tower is checkpointed like the layers");
 }
 
