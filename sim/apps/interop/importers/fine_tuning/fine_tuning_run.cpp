@@ -404,6 +404,13 @@ FrameworkRun finished_run(Config& config, FineTune& tune, DataSetOnce& data_set)
 Config config_of(const RunFile& file, const std::map<std::string, std::string>& replaced) {
   const FlagList written = read_settings(file.text, file.path, replaced);
   std::vector<Flag> flags = written.all();
+  // An argument replaces a whole section of the file, except for the overrides in it.
+  std::erase_if(flags, [&](const Flag& flag) {
+    return !replaced.contains(flag.name) &&
+           std::ranges::any_of(file.arguments, [&](const Flag& argument) {
+             return !replaced.contains(argument.name) && flag.name.starts_with(argument.name + ".");
+           });
+  });
   auto nulls = written.empty_settings;
   for (const Flag& argument : file.arguments) {
     if (replaced.contains(argument.name)) continue;

@@ -264,9 +264,13 @@ class TrainingCallReader {
           key.size() < word.size() && !key.empty() && std::ranges::all_of(key, [](char letter) {
             return shell::is_name_letter(letter) || letter == '.';
           });
-      const bool is_config =
-          i == program_ + 1 && !word.starts_with('-') && is_listed(word, "*.yaml *.yml *.json");
-      const bool is_positional = !is_value && (is_setting || is_config);
+      // Axolotl's options may precede its file.
+      const bool may_be_config =
+          i == program_ + 1 || (command_.program.starts_with("axolotl") && is_yaml_name(word) &&
+                                !is_listed(words_[i - 1].text, "--cloud --sweep --*config"));
+      const bool is_config = may_be_config && command_.config_file.empty() &&
+                             !word.starts_with('-') && is_listed(word, "*.yaml *.yml *.json");
+      const bool is_positional = (is_setting && !is_value) || is_config;
       is_value = word.starts_with("--") && key.size() == word.size();
       if (!is_positional) {
         ++i;
