@@ -120,12 +120,12 @@ void read_trainer_arguments(Config& config, const TrainerDialect& dialect, FineT
     tune.leave_out(
         "the Trainer's batch size, because DeepSpeed's file has another; write \"auto\" for "
         "train_micro_batch_size_per_gpu and gradient_accumulation_steps there");
-  // If mixed precision is off but the model is loaded in a 16-bit dtype, use that dtype as the
-  // precision. Without autocast, the model computes in the dtype of its weights.
-  if (const Flag* const dtype = config.peek("dtype torch_dtype");
+  // Without autocast, the model computes in the dtype of its weights. A checkpoint is assumed to
+  // be in bf16.
+  if (const Flag* const dtype = config.peek("dtype torch_dtype model_init_kwargs.*dtype");
       dtype != nullptr && !dtype->values.empty() && tune.loads_16_bits && !tune.precision &&
-      dtype->values[0].ends_with("16"))
-    tune.precision = dtype->values[0].starts_with('b') ? Dtype::kBf16 : Dtype::kFp16;
+      dtype->written_as != kGuessedDtype)
+    tune.precision = dtype->values[0].starts_with('f') ? Dtype::kFp16 : Dtype::kBf16;
   read_tf32(config, tune);
   if (!tune.has_deepspeed_optimizer) read_trainer_optimizer(config, dialect.optimizer_key, tune);
   config.find(dialect.optimizer_key);

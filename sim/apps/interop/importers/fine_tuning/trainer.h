@@ -33,6 +33,9 @@ void read_trainer_arguments(Config& config, const TrainerDialect& dialect, FineT
 
 /// The dtype of a program that calls from_pretrained() without one.
 inline constexpr const char* kDefaultDtype = "default";
+/// The Flag::written_as of a dtype "auto" that stands for an unknown one. Programs often derive
+/// that from bf16 and fp16, so it does not select the precision.
+inline constexpr const char* kGuessedDtype = "the program's dtype";
 /// Returns whether from_pretrained() with this `dtype` gives 16-bit weights. The checkpoint is
 /// assumed to have 16 bits.
 bool loads_16_bits(const std::string& dtype, const FineTune& tune);
@@ -76,6 +79,6 @@ void use_dpo(const DpoSettings& settings, FineTune& tune);
 /// forward passes.
 inline constexpr std::string_view kDpoLosses =
     "sigmoid sigmoid_norm hinge ipo kto_pair exo_pair nca_pair robust bco_pair sppo_hard aot "
-    "aot_pair aot_unpaired apo_zero apo_down discopop";
+    "aot_pair aot_unpaired apo_zero apo_down discopop sft";
 
 }  // namespace stepcast

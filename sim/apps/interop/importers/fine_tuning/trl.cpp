@@ -224,7 +224,7 @@ void read_trl(Config& config, FineTune& tune) {
   read_quantized_dtypes(config, is_dpo, tune);
   if (masks_joined_samples(config, tune)) tune.set_switch("dense_document_mask", true);
   if (!is_dpo) return;
-  config.require_one_of("loss_type", std::string(kDpoLosses) + " sft");
+  config.require_one_of("loss_type", kDpoLosses);
   use_dpo(
       {.beta = config.number("beta", 0.1),
        .is_precomputed = config.on("precompute_ref_log_probs"),

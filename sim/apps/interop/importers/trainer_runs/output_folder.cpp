@@ -3,6 +3,7 @@
 #include <filesystem>
 #include <numeric>
 
+#include "sim/apps/interop/importers/fine_tuning/trainer.h"
 #include "sim/apps/interop/importers/logs/rl_signs.h"
 #include "sim/apps/interop/importers/recognise.h"
 #include "sim/apps/interop/importers/trainer_runs/model_card.h"
@@ -21,7 +22,7 @@ constexpr std::string_view kSavedStepArguments =
     "optim use_liger_kernel use_liger torch_compile num_train_epochs max_steps max_length "
     "max_seq_length model_max_length packing packing_strategy group_by_length overwrite_output_dir "
     "accelerator_config.split_batches accelerator_config.*.sync_each_batch label_smoothing_factor "
-    "gradient_checkpointing_kwargs.* liger_kernel_config.*";
+    "gradient_checkpointing_kwargs.* liger_kernel_config.* torch_compile_backend";
 constexpr std::string_view kSavedTrlArguments =
     "padding_free activation_offloading loss_type beta precompute_ref_log_probs disable_dropout "
     "model_init_kwargs.*dtype model_init_kwargs.attn_implementation use_liger_loss "
@@ -34,6 +35,7 @@ constexpr std::pair<const char*, const char*> kTrlNamesOfPeftKeys[] = {
     {"base_model_name_or_path", "model_name_or_path"},
     {"r", "lora_r"},
     {"bias", "bias"},
+    {"lora_bias", "lora_bias"},
     {"ensure_weight_tying", "ensure_weight_tying"},
     {"lora_alpha", "lora_alpha"},
     {"lora_dropout", "lora_dropout"},
@@ -96,7 +98,7 @@ std::int64_t add_saved_arguments(Config saved, RunFile& file) {
   if (name == "sftconfig") add_saved(file, "loss_type", "nll");
   if (is_trl && !saved.has("model_init_kwargs.dtype") &&
       !saved.has("model_init_kwargs.torch_dtype"))
-    add_saved(file, "dtype", "auto");
+    file.arguments.push_back({.name = "dtype", .values = {"auto"}, .written_as = kGuessedDtype});
   for (const Flag& flag : saved.all())
     if (is_listed(flag.name, kSavedStepArguments) ||
         (is_trl && is_listed(flag.name, kSavedTrlArguments)))

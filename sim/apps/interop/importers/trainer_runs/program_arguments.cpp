@@ -186,7 +186,7 @@ Config defaults_in_code(const TrainingProgram& program) {
   add_trl_names(defaults);
   // Assume that a program without TRL's ModelConfig loads the model itself, perhaps in another
   // file. The model's dtype then defaults as in Transformers, not as in TRL.
-  std::string dtype = "auto";
+  std::string dtype;
   if (program.has("torch_dtype=torch.bfloat16")) dtype = "bfloat16";
   if (program.has("ForCausalLM.from_pretrained(") && !program.has("dtype")) dtype = kDefaultDtype;
   if (program.has("torch_dtype=torch.float32")) dtype = "float32";
@@ -194,7 +194,9 @@ Config defaults_in_code(const TrainingProgram& program) {
     for (const Flag& flag : literal_arguments(program.code(), function))
       if (is_listed(flag.name, "dtype torch_dtype")) dtype = flag.values.front();
   if (!defaults.has("torch_dtype") && program.is_read() && !program.has("ModelConfig"))
-    defaults.add({.name = "torch_dtype", .values = {dtype}});
+    defaults.add({.name = "torch_dtype",
+                  .values = {dtype.empty() ? "auto" : dtype},
+                  .written_as = dtype.empty() ? kGuessedDtype : ""});
   if (const auto modules = modules_in_code(program);
       !modules.empty() && !defaults.has("lora_target_modules"))
     defaults.add({.name = "lora_target_modules", .values = modules});
@@ -288,6 +290,8 @@ void add_program_defaults(const TrainingProgram& program, Config given, RunFile&
       continue;
     const std::vector<std::string> values = defaults.find(key)->values;
     file.arguments.push_back({.name = key, .values = values});
+    if (defaults.find(key)->written_as == kGuessedDtype)
+      file.arguments.back().written_as = kGuessedDtype;
     if (is_one_of(values.front(), {"false", "auto", kDefaultDtype})) continue;
     listed += " " + key;
     for (const std::string& value : values) listed += (&value == values.data() ? "=" : ",") + value;

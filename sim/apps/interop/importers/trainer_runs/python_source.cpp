@@ -68,7 +68,8 @@ std::vector<std::string> python_literal(std::string_view text) {
   std::erase(word, '_');  // Python allows 32_768.
   if (is_one_of(word, {"True", "False"})) return {word == "True" ? "true" : "false"};
   if (number_of<double>(word)) return {word};
-  if (is_listed(word, "torch.bfloat16 torch.float32")) return {word.substr(word.find('.') + 1)};
+  if (is_listed(word, "torch.bfloat16 torch.float16 torch.float32"))
+    return {word.substr(word.find('.') + 1)};
   return {};
 }
 
