@@ -160,6 +160,32 @@ class Keys(Importing):
         self.assert_fields(self.import_text(text + "torch_dtype: bfloat16\n"),
                            {"precision": "bf16", "master_weights": False})
         self.assert_fields(self.import_text(text + "finetuning_type: lora\n"), {"precision": "bf16"})
+        for keys, options in (("dtype: auto\n", ""), ("", "--set dtype=auto"),
+                              ("model_init_kwargs: {dtype: bfloat16}\n", "")):
+            self.assert_fields(self.import_text(text + keys, options), {"precision": "bf16"})
+
+    def test_axolotl_concatenates_pretraining_samples_only_on_request(self) -> None:
+        text = AXOLOTL + "pretraining_dataset:\n  - path: org/data\n"
+        self.assert_fields(self.import_text(text), {"batching": "padded"})
+        # The tokenizer cuts each sample at the 256 tokens of a sequence first.
+        self.assert_fields(self.import_text(text + "pretraining_sample_concatenation: true\n", "--mean-length 900"),
+                           {"batching": "concatenated", "mean": 256})
+
+    def test_adapter_on_the_embedding_is_named_beside_all_linear_layers(self) -> None:
+        run = self.import_text(AXOLOTL + LORA + "lora_target_linear: true\nlora_target_modules: [model.embed_tokens]\n")
+        self.assertIn("the adapter on embed_tokens", run.stderr)
+
+    def test_llama_factory_offloads_only_checkpoints(self) -> None:
+        text = "model_name_or_path: Qwen/Qwen3-0.6B\nfinetuning_type: lora\nuse_unsloth_gc: true\n"
+        self.assert_fields(self.import_text(text), {"offload_activations": True})
+        self.assert_fields(self.import_text(text + "disable_gradient_checkpointing: true\n"),
+                           {"offload_activations": None})
+
+    def test_frozen_language_model_has_no_adapters(self) -> None:
+        for text in ("model_name_or_path: {}\nfinetuning_type: lora\nfreeze_language_model: true\n",
+                     "model: {}\ntuner_type: lora\nfreeze_llm: true\nfreeze_vit: false\n"):
+            run = self.import_text(text.format("Qwen/Qwen2.5-VL-3B-Instruct"))
+            self.assert_rejected(run, 6, "only the vision tower")
 
     def test_samples_for_evaluation_are_split_off_after_the_limit(self) -> None:
         text = "model_name_or_path: Qwen/Qwen3-8B\ntemplate: qwen\ndataset: a\nval_size: 0.1\n"
@@ -714,6 +740,41 @@ class LaunchScripts(Importing):
                           "--deepspeed zero2 --dataset org/data#1000 --split_dataset_ratio 0.1")
         self.assert_fields(run, {"precision": "fp32", "samples": 900, "traits": {"reduce_bucket_size": 200_000_000}})
 
+    def test_ms_swift_evaluates_whenever_it_saves(self) -> None:
+        command = ("swift sft --model Qwen/Qwen3-0.6B --dataset org/data#1000 --split_dataset_ratio 0.1 "
+                   "--per_device_eval_batch_size 8")
+        self.assertIn("logits take up to", self.script(command).stderr)
+        self.assert_fields(self.script(command + " --save_strategy no"), {"samples": 1000})
+
+    def test_ms_swift_pads_the_sequences_that_it_splits(self) -> None:
+        # The next multiple of 2 pieces on each of 4 ranks is 1,024.
+        run = self.script("NPROC_PER_NODE=4 swift sft --model Qwen/Qwen3-0.6B --max_length 1023 "
+                          "--sequence_parallel_size 4")
+        self.assert_fields(run, {"cp": 4, "seq_len": 1024})
+
+    def test_dpo_may_add_the_loss_of_sft(self) -> None:
+        self.assert_fields(self.script("swift rlhf --model Qwen/Qwen3-0.6B --loss_type sigmoid bco_pair sft"),
+                           {"objective": "dpo"})
+
+    def test_options_may_precede_the_file_of_axolotl(self) -> None:
+        self.write("axolotl.yml", AXOLOTL)
+        for command in ("axolotl train --micro-batch-size 4 --gradient-checkpointing axolotl.yml",
+                        "accelerate launch -m axolotl.cli.train --micro_batch_size=4 axolotl.yml"):
+            self.assert_fields(self.script(command), {"micro_batch_size": 4, "seq_len": 256})
+
+    def test_argument_replaces_a_section_of_the_file(self) -> None:
+        self.write("sft.yaml", "model_name_or_path: Qwen/Qwen3-0.6B\ndeepspeed: {zero_optimization: {stage: 3}}\n")
+        for value, stage in ("zero2.json", 2), ("None", 0):
+            self.assert_fields(self.script(f"trl sft --config sft.yaml --deepspeed {value}"), {"zero_stage": stage})
+
+    def test_program_without_autocast_computes_in_the_dtype_that_it_loads(self) -> None:
+        # A dtype that the program computes usually follows --bf16 and --fp16.
+        for dtype, precision in (("", "bf16"), (", dtype=torch.float16", "fp16"),
+                                 (", dtype=torch.float16 if args.fp16 else None", "fp32")):
+            self.write("train.py", f"model = AutoModelForCausalLM.from_pretrained(name{dtype})\n")
+            run = self.script("python train.py --model_name_or_path Qwen/Qwen3-0.6B --per_device_train_batch_size 2")
+            self.assert_fields(run, {"precision": precision})
+
     def test_removed_arguments_show_the_defaults_of_transformers_4(self) -> None:
         self.write("train.py", "model = AutoModelForCausalLM.from_pretrained(name)\n")
         for sharding in ("", " --fsdp full_shard"):
@@ -813,6 +874,9 @@ class TrainerOutput(Importing):
         self.assert_fields(saved(use_liger_kernel=True, label_smoothing_factor=0.1, gradient_checkpointing=True,
                                  gradient_checkpointing_kwargs={"every_n_layers": 2}),
                            {"loss": "plain", "recompute": "every 2"})
+        run = saved(torch_compile=True, torch_compile_backend="eager", peft_config={"default": {"lora_bias": True}})
+        self.assert_fields(run, {"compile": None})
+        self.assertIn("lora_bias: training the biases", run.stderr)
         self.assert_rejected(saved(parallelism_config={"tp_size": 2}), 6, "tp_size")
         self.assert_rejected(saved(beta=0.1, generate_during_eval=False), 6, "orpo")
         self.assert_rejected(saved(accelerator_config={"split_batches": True}), 6, "split_batches")
