@@ -270,6 +270,21 @@ TEST(TrainerLog, EveryEvaluationDataSetIsSubtracted) {
   EXPECT_DOUBLE_EQ(log.whole_run_seconds_per_step, 0.5);
 }
 
+TEST(TrainerLog, TheEvaluationBeforeTheFirstStepIsSubtracted) {
+  // Of the 310 s, two evaluations leave 250 s for the 100 steps.
+  const TrainingLog log = log_of(R"({"global_step": 100, "log_history": [
+    {"eval_runtime": 30.0, "step": 0}, {"eval_runtime": 30.0, "step": 100},
+    {"step": 100, "train_runtime": 310.0}]}
+)");
+  EXPECT_DOUBLE_EQ(log.whole_run_seconds_per_step, 2.5);
+  // The runtime of 250 s includes only the second evaluation, which leaves 200 s for 100 steps.
+  const TrainingLog printed = log_of(
+      "{'eval_model_preparation_time': 0.01, 'eval_runtime': 70.0, 'epoch': 0}\n"
+      "{'eval_runtime': 50.0, 'epoch': 0}\n"
+      "{'train_runtime': 250.0, 'train_steps_per_second': 0.4, 'epoch': 1.0}\n");
+  EXPECT_DOUBLE_EQ(printed.whole_run_seconds_per_step, 2);
+}
+
 TEST(TrainerLog, WarningsAndPathsStateNoSettings) {
   const TrainingLog log = log_of(
       "vllm 0.4 requires transformers==4.40.0, but you have transformers 4.57.1\n"

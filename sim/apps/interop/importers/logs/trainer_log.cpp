@@ -334,13 +334,18 @@ class TrainerLogReader final : public LogReader {
 
   /// Reads runtimes only from dictionaries, because the Trainer's final table has h:mm:ss.
   void read_runtimes(std::string_view text) {
-    const double epoch = dictionary_number(text, "'epoch").value_or(0);
+    const std::optional<double> logged_epoch = dictionary_number(text, "'epoch");
+    const double epoch = logged_epoch.value_or(0);
     // With several evaluation data sets, each has a key 'eval_NAME_runtime'.
     const std::string_view before = text.substr(0, text.find("_runtime'"));
     const std::string name(before.substr(before.rfind('\'') + 1));
-    // Each node prints the same evaluation, and one before training has no epoch.
+    // An evaluation before train() has no epoch, or prepares the model, unlike eval_on_start's.
+    const bool is_in_runtime =
+        epoch > 0 || (logged_epoch && text.find("model_preparation_time") == std::string::npos);
+    // Each node prints the same evaluation.
     if (const auto seconds = dictionary_number(text, "_runtime");
-        seconds && is_listed(name, "eval eval_*") && epoch > run_.evaluated_epochs[name]) {
+        seconds && is_listed(name, "eval eval_*") && is_in_runtime &&
+        epoch > run_.evaluated_epochs.try_emplace(name, -1).first->second) {
       run_.evaluation_seconds += *seconds;
       run_.evaluated_epochs[name] = epoch;
     }

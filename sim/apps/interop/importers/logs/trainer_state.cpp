@@ -126,7 +126,8 @@ class TrainerStateReader final : public LogReader {
 
   void end_entry() {
     constexpr std::size_t kMaxEntries = std::size_t{1} << 21;
-    if (entry_.step > 0 && history_.size() < kMaxEntries) history_.push_back(entry_);
+    if ((entry_.step > 0 || entry_.evaluation_seconds > 0) && history_.size() < kMaxEntries)
+      history_.push_back(entry_);
     entry_ = {};
   }
 
@@ -153,8 +154,9 @@ class TrainerStateReader final : public LogReader {
     history_.resize(std::min(trained_entries_, history_.size()));
     const double first = resumed_step(history_, value("train_loss"), steps);
     double seconds = value("train_runtime");
+    // The runtime includes the evaluation of eval_on_start, which has step 0.
     for (const HistoryEntry& entry : history_)
-      if (entry.step > first) seconds -= entry.evaluation_seconds;
+      if (entry.step > first || first == 0) seconds -= entry.evaluation_seconds;
     log.epochs_per_step = value("epoch") / steps;
     log.included_evaluation_seconds = value("eval/runtime");
     log.resumed_at = std::llround(first);
