@@ -280,6 +280,26 @@ TEST(MegatronFlags, AQuotedYamlListMayHaveDigits) {
   EXPECT_EQ(run.model.experts.dense_layers, 1);
 }
 
+TEST(MegatronFlags, AYamlLayerPatternIsOneArgument) {
+  for (const std::string pattern : {"[0, 1, 1]", "([0]*1 + [1]*2)"}) {
+    const FrameworkRun run = read_megatron_run(
+        "--num-layers: 3\n--hidden-size: 256\n--num-attention-heads: 8\n--seq-length: 128\n"
+        "--vocab-size: 1024\n--num-experts: 4\n--moe-layer-freq: " +
+            pattern + "\n",
+        "model_config.yaml");
+    EXPECT_EQ(run.model.experts.dense_layers, 1) << pattern;
+  }
+}
+
+TEST(MegatronFlags, LeadingDenseLayersDoNotShiftTheMoeLayers) {
+  // Layers 3 and 6 are the multiples of 3 from 3 on: the last of every 3 after one dense layer.
+  const Experts experts =
+      small_gpt("--num-layers 8 --num-experts 8 --moe-layer-freq 3 --first-k-dense-replace 3")
+          .model.experts;
+  EXPECT_EQ(experts.dense_layers, 1);
+  EXPECT_EQ(experts.every, 3);
+}
+
 TEST(MegatronFlags, ValuesThatMegatronAcceptsAreRead) {
   EXPECT_EQ(import_error(kSmallGpt + "--num-layers-at-start-in-bf16 0"), "");
   EXPECT_EQ(small_gpt("--step-batch-size-schedule '0:8, 2B:64 '").training.global_batch_size, 64);

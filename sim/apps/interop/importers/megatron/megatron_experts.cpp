@@ -63,17 +63,17 @@ void read_layers_with_experts(FlagList& flags, FrameworkRun& run) {
   if (!listed) {
     const std::int64_t every = std::max<std::int64_t>(flags.whole(kFlag, 1), 1);
     if (every == 1) return;
-    if (model.num_layers % every == 0 || model.experts.dense_layers > 0) {
+    if (model.num_layers % every == 0 && model.experts.dense_layers == 0) {
       model.experts.every = every;
       return run.assumed.push_back(assumption_note(
           "expert_layers",
           "the last of every " + std::to_string(every) + " layers has experts, not the first",
           {{"period", std::to_string(every)}}));
     }
-    // `every` does not divide the number of layers, and the incomplete last group also starts with
-    // an MoE layer. List the layers explicitly so that this layer is counted.
+    // An incomplete last group also starts with an MoE layer, and MindSpeed's leading dense layers
+    // do not shift the groups. List the layers explicitly, so that their number is right.
     for (std::int64_t layer = 0; layer < std::min(model.num_layers, kMaxListedLayers); ++layer)
-      moe_layers.push_back(layer % every == 0);
+      moe_layers.push_back(layer >= model.experts.dense_layers && layer % every == 0);
   }
   if (moe_layers.empty()) return;
   if (std::ranges::count(moe_layers, true) == 0)

@@ -71,6 +71,14 @@ std::string shell_words(std::string value, bool keeps_brackets = false) {
   return words;
 }
 
+/// Returns a YAML value that Megatron-LM parses as one argument, such as "[0,1]", without spaces.
+std::string python_expression(const Flag& setting) {
+  std::string text;
+  for (const std::string& element : setting.values) text += (text.empty() ? "" : ",") + element;
+  std::erase(text, ' ');
+  return setting.is_list ? '[' + text + ']' : text;
+}
+
 /// Converts a YAML map of flags into an equivalent shell script. Each flag keeps its line number,
 /// so that errors point to the right line of the YAML file.
 std::string script_of_yaml(const std::string& text, const std::string& file) {
@@ -95,8 +103,10 @@ std::string script_of_yaml(const std::string& text, const std::string& file) {
     for (; line < setting.line; ++line) command += " \\\n";
     command += shell_words(setting.name.substr(dashes));
     if (value == "true") continue;
-    for (const std::string& element : setting.values)
-      command += shell_words(element, is_listed(setting.name, "*freq *window-size"));
+    if (is_listed(setting.name, "*freq *window-size"))
+      command += shell_words(python_expression(setting), /*keeps_brackets=*/true);
+    else
+      for (const std::string& element : setting.values) command += shell_words(element);
   }
   return exports + command + "\n";
 }
