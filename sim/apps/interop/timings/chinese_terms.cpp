@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "sim/apps/interop/timings/log_text.h"
+#include "sim/base/words.h"
 
 namespace stepcast {
 namespace {
@@ -14,6 +15,11 @@ constexpr std::pair<std::string_view, std::string_view> kChineseTerms[] = {
     {"，", ", "},
     {"µs", "us"},  // the micro sign
     {"μs", "us"},  // the Greek letter
+    {"每秒步数", "steps/s"},
+    {"每秒迭代次数", "steps/s"},
+    {"每秒样本数", "samples/s"},
+    {"当前", "current"},
+    {"本次", "current"},
     {"步数", "step"},
     {"步骤", "step"},
     {"每步", "step"},
@@ -51,6 +57,7 @@ constexpr std::pair<std::string_view, std::string_view> kChineseTerms[] = {
     {"秒/步", "s/step"},
     {"毫秒/步", "ms/step"},
     {"步/秒", "steps/s"},
+    {"微秒", "us"},
     {"毫秒", "ms"},
     {"秒", "s"},
     {"分钟", "min"},
@@ -64,6 +71,11 @@ bool may_start_term(char c) {
   return c == '\xc2' || c == '\xce' || static_cast<unsigned char>(c) >= 0xe4;
 }
 
+/// Returns whether `text` starts with a Chinese character, from U+4000 to U+9FFF.
+bool starts_with_hanzi(std::string_view text) {
+  return !text.empty() && text[0] >= '\xe4' && text[0] <= '\xe9';
+}
+
 }  // namespace
 
 std::optional<std::string> with_english_terms(std::string_view text) {
@@ -74,10 +86,17 @@ std::optional<std::string> with_english_terms(std::string_view text) {
     const auto* const term = std::ranges::find_if(
         kChineseTerms, [&](const auto& row) { return text.substr(at).starts_with(row.first); });
     if (term == std::end(kChineseTerms)) continue;
-    english += text.substr(copied, at - copied);
     const std::string_view word = term->second;
+    const bool follows_number = at > 0 && is_ascii_digit(text[at - 1]);
+    const bool ends_other_word = at >= copied + 3 && starts_with_hanzi(text.substr(at - 3));
+    // The character for minutes is also part of "score" (得分) and "classification" (分类).
+    const bool starts_other_word = term->first == "分" && starts_with_hanzi(text.substr(at + 3));
+    if (is_one_of(word, {"s", "min"}) && !follows_number && (ends_other_word || starts_other_word))
+      continue;
+    english += text.substr(copied, at - copied);
+    // An unknown word names what is timed, as in "communication time" (通信耗时).
+    if (ends_other_word && word == "time") english += "other";
     // Chinese has no spaces between words and numbers, but a unit stays attached, as in "2min30s".
-    const bool follows_number = !english.empty() && is_ascii_digit(english.back());
     if (!english.empty() && is_ascii_letter(english.back()) && is_ascii_letter(word[0]))
       english += ' ';
     english += word;

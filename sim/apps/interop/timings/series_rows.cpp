@@ -5,6 +5,8 @@
 #include <numeric>
 #include <utility>
 
+#include "sim/base/plain_text.h"
+
 namespace stepcast {
 namespace {
 
@@ -63,6 +65,18 @@ bool may_time_optimizer(const RecordSeries& series, std::size_t column) {
         has_listed_word(name_words(other.name), "backward bwd"))
       return timer.clarity == FieldMeaning::Clarity::kPerStep;
   return false;
+}
+
+/// Returns whether `column` is a statistic of another column, as "avg_fwd_time" is of "fwd_time".
+bool summarizes_other_column(const RecordSeries& series, std::size_t column) {
+  std::vector<std::string> words = name_words(series.columns[column].meaning.name);
+  const auto is_statistic = [](const std::string& word) {
+    return is_listed(word, "avg average mean running smoothed ema median total cum* sum min max");
+  };
+  return std::erase_if(words, is_statistic) > 0 &&
+         std::ranges::any_of(series.columns, [&](const SeriesColumn& other) {
+           return name_words(other.meaning.name) == words;
+         });
 }
 
 }  // namespace
@@ -143,6 +157,7 @@ void add_sum_of_phases(RecordSeries& series) {
       if (!may_time_optimizer(series, c)) return;
       rival = c;
     }
+    if (c != rival && (meaning.is_of_evaluation || summarizes_other_column(series, c))) continue;
     const std::vector<std::string> words = name_words(meaning.name);
     const bool is_backward = has_listed_word(words, "backward bwd bw comput* model net");
     has_backward |= is_backward;
