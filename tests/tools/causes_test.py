@@ -94,7 +94,8 @@ class Causes(unittest.TestCase):
             self.assertEqual([finding["source"] for finding in findings], [slow])
 
     def test_findings_count_once_and_on_any_host(self) -> None:
-        log = self.file("all_reduce.log", nccl_tests_log(16, 3e9, "FastSocket").replace("node", "colossus"))
+        header = "# Blocking Enabled: wait and barrier after each inner iteration (-m) \n"
+        log = self.file("all_reduce.log", header + nccl_tests_log(16, 3e9, "FastSocket").replace("node", "colossus"))
         answer = verdict(self.folder, JOB, {"step_time": "0.5s"}, log, "one-gpu=0.14s", "one-gpu=0.15s")
         self.assertCountEqual([finding["source"] for finding in answer["findings"]], [log, log, "one-gpu=0.15s"])
         self.assertEqual(likeliest(answer)["code"], "tcp")

@@ -51,12 +51,19 @@ bool mentions_loss(std::string_view head) {
   return letters.find("loss ") != std::string::npos || letters.find("losses ") != std::string::npos;
 }
 
+/// Ignores comments, in which nccl-tests describes its own iterations.
+bool mentions_iteration(std::string_view head) {
+  return std::ranges::any_of(split_at(head, "\n"), [](const std::string& line) {
+    return line.find("iteration ") < line.find("# ");
+  });
+}
+
 FindingFile finding_in_head(std::string_view head) {
   const auto has = [&](std::string_view text) { return head.find(text) != std::string_view::npos; };
   if (has("\"traceEvents\"") || (has("\"schemaVersion\"") && has("\"deviceProperties\"")))
     return FindingFile::kTrace;
   // A job's log may begin with the output of nvidia-smi, or with a benchmark of its nodes.
-  if (mentions_loss(head) || has("iteration ")) return FindingFile::kNone;
+  if (mentions_loss(head) || mentions_iteration(head)) return FindingFile::kNone;
   if (!has("step") && begins_gpu_samples(head.substr(0, head.find('\n'))))
     return FindingFile::kGpuSamples;
   const bool is_benchmark = (has("nThread") && has("minBytes")) ||
