@@ -1,9 +1,9 @@
 #include "sim/apps/interop/topologies/bounded_xml.h"
 
 #include <algorithm>
-#include <charconv>
 
 #include "sim/apps/interop/topologies/node_sketch.h"
+#include "sim/base/words.h"
 
 namespace stepcast {
 namespace {
@@ -56,12 +56,10 @@ int BoundedXml::line_at(std::ptrdiff_t offset) const {
   return 1 + static_cast<int>(std::ranges::lower_bound(line_ends_, offset) - line_ends_.begin());
 }
 
-int BoundedXml::line_of(pugi::xml_node element) const { return line_at(element.offset_debug()); }
-
 void BoundedXml::reject(pugi::xml_node element, const std::string& name, const std::string& message,
                         Problems& problems) const {
   problems.add({.file = file_,
-                .line = line_of(element),
+                .line = line_at(element.offset_debug()),
                 .path = path_of(element) + (name.empty() ? "" : "." + name),
                 .message = message});
 }
@@ -77,10 +75,8 @@ std::int64_t BoundedXml::integer(pugi::xml_node element, const char* name, std::
   const std::size_t mistakes = problems.all().size();
   const std::string written = text(element, name, problems);
   if (problems.all().size() != mistakes) return min;
-  std::int64_t value = 0;
-  const char* end = written.data() + written.size();
-  const auto [stop, error] = std::from_chars(written.data(), end, value);
-  if (error == std::errc() && stop == end && value >= min && value <= max) return value;
+  const auto value = number_of<std::int64_t>(written);
+  if (value && *value >= min && *value <= max) return *value;
   reject(element, name,
          "= \"" + written.substr(0, 40) + "\" must be a whole number of " + std::to_string(min) +
              " to " + std::to_string(max),

@@ -32,7 +32,6 @@ class BoundedXml {
               Problems& problems) const;
 
  private:
-  int line_of(pugi::xml_node element) const;
   int line_at(std::ptrdiff_t offset) const;
   void check_limits() const;
 

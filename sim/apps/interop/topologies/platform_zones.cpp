@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <map>
-#include <unordered_map>
 
 namespace stepcast {
 namespace {
@@ -24,10 +23,8 @@ class ZoneFinder {
 
   void find_switches() {
     for (const Wire& wire : fabric_.wires())
-      if (wire.link != Wire::kNoLink && kind_of(wire.link) == LinkKind::kNicUp) {
-        uplink_of_[{wire.from.group, wire.from.index}] = wire.link;
-        switch_of_[wire.link] = wire.to;
-      }
+      if (wire.link != Wire::kNoLink && kind_of(wire.link) == LinkKind::kNicUp)
+        uplink_of_[{wire.from.group, wire.from.index}] = {wire.link, wire.to};
   }
 
   /// GPUs in order, so that zones stand in the order of their first GPU.
@@ -35,8 +32,8 @@ class ZoneFinder {
     std::map<Vertex, std::size_t> zone_at;
     for (std::int64_t gpu = 0; gpu < fabric_.num_gpus(); ++gpu) {
       const std::int64_t node = fabric_.node_of(gpu);
-      const LinkId uplink = uplink_of_.at({node, fabric_.nic_of(gpu)});
-      const auto [place, added] = zone_at.try_emplace(switch_of_.at(uplink), found_.zones.size());
+      const auto [uplink, leaf] = uplink_of_.at({node, fabric_.nic_of(gpu)});
+      const auto [place, added] = zone_at.try_emplace(leaf, found_.zones.size());
       if (added) found_.zones.push_back({place->first, {}});
       if (gpu > 0 && fabric_.node_of(gpu - 1) == node && found_.zone_of.back() != place->second)
         found_.nodes_are_split = true;
@@ -74,11 +71,11 @@ class ZoneFinder {
         if (!pair) continue;
         const LinkPath path = route(pair->first, pair->second);
         const LinkPath &up = port(found_.up, pair->first), &down = port(found_.down, pair->second);
-        if (!std::ranges::equal(up, first(path, up.size())))
+        if (std::ranges::mismatch(up, path).in1 != up.end())
           add_detours(from, to);
         else if (from != to)
           found_.between.push_back(
-              {from, to, {path.begin() + distance(up), path.end() - distance(down)}});
+              {from, to, {path.begin() + std::ssize(up), path.end() - std::ssize(down)}});
         else
           STEPCAST_CHECK(path.size() == up.size() + down.size(), "links within a switch");
       }
@@ -103,7 +100,7 @@ class ZoneFinder {
       const auto leaves = std::ranges::find_if(
           path, [&](LinkId link) { return kind_of(link) == LinkKind::kNicUp; });
       const std::int64_t through = owner_of(*leaves, gpu);
-      const auto turn = leaves + 1 - distance(port(found_.up, through));
+      const auto turn = leaves + 1 - std::ssize(port(found_.up, through));
       found_.detours.push_back({gpu, to, through, {path.begin(), turn}});
     }
   }
@@ -166,15 +163,10 @@ class ZoneFinder {
   static const LinkPath& port(const std::vector<LinkPath>& ports, std::int64_t gpu) {
     return ports[static_cast<std::size_t>(gpu)];
   }
-  static std::span<const LinkId> first(const LinkPath& path, std::size_t links) {
-    return std::span(path).first(std::min(links, path.size()));
-  }
-  static std::ptrdiff_t distance(const LinkPath& path) { return std::ssize(path); }
 
   const Fabric& fabric_;
   PlatformZones found_;
-  std::map<Nic, LinkId> uplink_of_;
-  std::unordered_map<LinkId, Vertex> switch_of_;  ///< by a NIC's uplink
+  std::map<Nic, std::pair<LinkId, Vertex>> uplink_of_;  ///< each NIC's uplink and its switch
 };
 
 }  // namespace
