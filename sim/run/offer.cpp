@@ -14,7 +14,9 @@ constexpr double kHour = 3600;
 double paid_hours(const Offer& offer, const RunSettings& settings, double hours) {
   const Seconds least = offer.ownership ? Seconds(0) : settings.min_rental.value_or(Seconds(0));
   const double paid = std::max({hours, offer.min_hours, least.value() / kHour});
-  return offer.term == Term::kBlock ? std::ceil(paid / 24) * 24 : paid;
+  // Whole days that were stated in months are not exact, which must not cost another day.
+  constexpr double kRounding = 1e-10;
+  return offer.term == Term::kBlock ? std::ceil(paid / 24 * (1 - kRounding)) * 24 : paid;
 }
 
 OwnedHour hour_of_own(const Offer& offer, const RunStep& step, double billed_per_node,

@@ -85,6 +85,9 @@ struct Offer {
   bool has_price() const { return ownership || price > DollarsPerHour{}; }
 };
 
+/// Returns whether `field` belongs to some terms only, and not to the one named `term`.
+bool is_of_other_terms(std::string_view field, std::string_view term);
+
 /// Reads GPU price offers from JSON: a single offer, or {"offers": [...]}.
 std::vector<Offer> read_offers(const JsonValue& root, Problems& problems);
 Offer read_offer(const JsonValue& value, Problems& problems);

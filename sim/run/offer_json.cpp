@@ -44,7 +44,7 @@ constexpr OfTerm kOfTerm[] = {
 /// reserved. Marks them as read, so that they are not also reported as unknown keys.
 void reject_fields_of_other_terms(Fields& fields, Term term) {
   for (const OfTerm& row : kOfTerm)
-    if (fields.has(row.field) && std::ranges::find(row.terms, term) == row.terms.end()) {
+    if (fields.has(row.field) && is_of_other_terms(row.field, name_of(term))) {
       fields.child(row.field);
       fields.reject(row.field, ": does not apply to this offer's term; it applies to term " +
                                    std::string(name_of(row.terms.front())));
@@ -159,6 +159,12 @@ std::chrono::year_month_day read_date(Fields& fields) {
 
 std::string to_text(std::chrono::year_month_day date) {
   return printed("%04d-%02u-%02u", int(date.year()), unsigned(date.month()), unsigned(date.day()));
+}
+
+bool is_of_other_terms(std::string_view field, std::string_view term) {
+  const auto* const row = std::ranges::find(kOfTerm, field, &OfTerm::field);
+  return row != std::end(kOfTerm) && term != name_of(row->terms[0]) &&
+         term != name_of(row->terms[1]);
 }
 
 Offer read_offer(const JsonValue& value, Problems& problems) {

@@ -58,6 +58,50 @@ TEST(PriceLists, SheetsInTheLayoutsOfPricePagesAreReadAsTheyAre) {
     }
 }
 
+TEST(PriceLists, AFieldOfOneTermIsForThosePricesOfItsRowThatHaveTheTerm) {
+  ScratchFolder folder;
+  const std::vector<Offer> offers = load_offers(
+      folder.write("q.csv",
+                   "GPU,On-demand,Spot,1-year,interruptions_per_node_day,upfront_per_gpu\n"
+                   "H100,3,1.5,2,0.2,900"),
+      kQuoteLibrary);
+  ASSERT_EQ(offers.size(), 3u);
+  EXPECT_EQ(offers[1].interruptions_per_node_day, 0.2);
+  EXPECT_EQ(offers[2].upfront_per_gpu, Dollars(900));
+  EXPECT_NE(reading_of("GPU,On-demand,upfront_per_gpu\nH100,3,900").find("does not apply"),
+            std::string::npos);
+}
+
+TEST(PriceLists, AQuotaOfHoursIsNotTheLengthOfATerm) {
+  for (const std::string heading : {"Commitment (GPU hours)", "Min commitment (hours/month)"})
+    EXPECT_NE(reading_of("GPU,Price," + heading + "\nH100,2,500").find("is not one term"),
+              std::string::npos)
+        << heading;
+}
+
+TEST(PriceLists, AUnitThatOverridesPartOfTheHeadingGetsAWarning) {
+  std::string notes;
+  reading_of("GPU,Qty,Unit,Price per GPU\nH100,4,nodes,8.10", &notes);
+  EXPECT_NE(notes.find("\"nodes\" overrides the heading"), std::string::npos) << notes;
+}
+
+TEST(PriceLists, TheCapitalOfASmallMachineDoesNotBuyAWholeNode) {
+  EXPECT_NE(reading_of("GPU,Term,Capital,Years,GPUs per node,Nodes\nH100,owned,150000,4,4,2")
+                .find("the capital buys 4"),
+            std::string::npos);
+}
+
+TEST(PriceLists, PcieAsTheInterconnectOfAnSxmModuleGetsAWarning) {
+  for (const auto& [topology, expected] : {std::pair("dgx-h100", 1), {"RTX 4090", 0}}) {
+    Offer offer;
+    offer.topology = topology;
+    offer.network = "PCIe Gen4";
+    int warnings = 0;
+    apply_stated_network(offer, kQuoteLibrary, [&](const Note&) { ++warnings; });
+    EXPECT_EQ(warnings, expected) << topology;
+  }
+}
+
 TEST(PriceLists, ANodeHasTheGpusOfItsMachineOrTopologyFile) {
   ScratchFolder folder;
   folder.write("own.json",

@@ -43,6 +43,15 @@ Bill bill(const Offer& offer, double nodes, const RunSettings& run = settings())
   return bill_of(offer, run, month(nodes), DollarsPerJoule(0.10 / 3.6e6), 1.25);
 }
 
+TEST(Offer, RoundedMonthsDoNotAddADayToABlock) {
+  // 14 days are 336 / 730 months, which is 0.460273972603 when rounded up to 12 digits.
+  RunSettings run = settings();
+  run.tokens = 1e9;
+  const Offer block =
+      offer(R"("price_per_gpu_hour": "3 USD/h", "months": 0.460273972603)", "block");
+  EXPECT_EQ(bill(block, 1, run).paid_hours, 336);
+}
+
 TEST(Offer, OnDemandIsPaidByTheHour) {
   const Bill paid = bill(offer(R"("price_per_gpu_hour": "3 USD/h")"), 32);
   EXPECT_NEAR(paid.money.value(), 3 * 256 * paid.run.time.value() / 3600, 1e-6);

@@ -59,15 +59,25 @@ bool has_dates(const QuoteSheet& sheet) {
 }
 
 /// Converts an offer from a table row to a single-line JSON object in the format of an offers file.
-std::string object_of(const QuoteSheet& sheet, const QuotedOffer& offer) {
+std::string object_of(const QuoteSheet& sheet, const QuotedOffer& offer,
+                      const std::vector<QuotedOffer>& all) {
   const CsvCells cells(sheet.table, *offer.record);
+  // In a row with several prices, a field such as "upfront_per_gpu" is for those that can have it.
+  const auto is_for_other_price = [&](const std::string& field) {
+    const auto takes_it = [&](const QuotedOffer& other) {
+      return other.record == offer.record && !is_of_other_terms(field, other.texts.at("term"));
+    };
+    return !takes_it(offer) && std::ranges::any_of(all, takes_it);
+  };
   JsonWriter json(JsonWriter::Layout::kOneLine);
   json.begin_object();
   for (const auto& [key, text] : offer.texts)
     if (!text.empty()) json.member(key, text);
   for (const auto& [key, number] : offer.numbers) json.member(key, number);
   for (const auto& [name, words, role, field] : sheet.columns) {
-    if (field.empty() || cells.text(name).empty() || offer.texts.contains(field)) continue;
+    if (field.empty() || cells.text(name).empty() || offer.texts.contains(field) ||
+        is_for_other_price(field))
+      continue;
     if (std::ranges::find(kNumbers, field) != kNumbers.end())
       json.member(field, *cells.number(name));
     else
@@ -100,7 +110,7 @@ JsonDocument document_of(const QuoteSheet& sheet, const std::vector<QuotedOffer>
     if (line > 1) text += ",";
     text.append(static_cast<std::size_t>(offer.record->line - line), '\n');
     line = offer.record->line;
-    std::string object = object_of(sheet, offer);
+    std::string object = object_of(sheet, offer, offers);
     object.pop_back();  // Remove the trailing line break.
     text += object;
   }

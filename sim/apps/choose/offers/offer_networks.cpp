@@ -179,6 +179,13 @@ void apply_stated_network(Offer& offer, const Library& library, const NoteListen
                       place + " is read without " + cited_words(stated.unused) +
                           "; name only the GPUs' network between nodes",
                       {{"file", offer.file}}));
+  if (const QuoteWords words = quote_words(offer.network);
+      has_word(words, "pcie") && !has_word(words, "nvlink nvswitch infinity xgmi") &&
+      load_topology(offer.topology, library).node.intra != IntraNode::kPcie)
+    warn(warning_note("unused_quote_words",
+                      place + " is read without \"PCIe\", so the GPUs keep their faster links; "
+                              "for PCIe cards, add \"PCIe\" to the GPU's name",
+                      {{"file", offer.file}}));
   if (QuoteWords unused; network_words(offer.network, unused).empty()) return;
   const Topology topology = load_topology(offer.topology, library);
   if (topology.node.nics == 0 || !topology.node_groups.empty())

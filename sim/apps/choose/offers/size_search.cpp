@@ -44,7 +44,10 @@ std::vector<std::int64_t> counts_of(const OfferComparison& comparison, const Off
                                     const Topology& topology, std::int64_t batch) {
   const std::int64_t node = topology.node.installed_gpus();
   std::int64_t most = topology.num_gpus();
-  if (offer.max_gpus > 0) most = std::min(most, offer.max_gpus - node * comparison.run.spare_nodes);
+  // As in bill_of(), the spare of a job within one node is only as large as the job.
+  if (const std::int64_t spares = comparison.run.spare_nodes; offer.max_gpus > 0)
+    most = std::min(most, std::max(offer.max_gpus - node * spares,
+                                   std::min(node, offer.max_gpus / (1 + spares))));
   std::vector<std::int64_t> counts = gpu_counts(node, std::max<std::int64_t>(most, 1), batch);
   // All GPUs on offer can be used, even if they do not fill their last node.
   if (offer.max_gpus > 0 && most % offer.rented_in == 0 && most > counts.back())

@@ -318,6 +318,13 @@ class SheetReader {
                               "has the unit " + cited_words(sources[i]) +
                                   " in its row and another in its heading; remove one of them");
       }
+      if ((unit.basis != heading.basis && unit.basis != PriceBasis::kUnstated &&
+           heading.basis != PriceBasis::kUnstated) ||
+          (unit.hours != heading.hours && unit.hours > 0 && heading.hours > 0))
+        state(price.row,
+              "the unit " + cited_words(sources[i]) + " overrides the heading \"" +
+                  price.cell.column->name + "\"; remove one of them",
+              "unused_quote_words");
       if (price.unit.basis == PriceBasis::kUnstated) price.unit.basis = unit.basis;
       if (price.unit.hours == 0) price.unit.hours = unit.hours;
       if (price.unit.gpus == 0) price.unit.gpus = unit.gpus;
@@ -559,6 +566,11 @@ class SheetReader {
           "a job is taken to use only one of the instances that are smaller than a node; a column "
           "\"max_gpus\" changes that");
     } else if (is_part && gpus != instance) {
+      if (!price.row.field("capital").empty())
+        throw price.row.error(price.gpu.cell,
+                              "has nodes of " + counted(price.gpu.node_gpus, "GPU") +
+                                  ", but the capital buys " + std::to_string(instance) +
+                                  "; name a topology file with such nodes in its place");
       state(price.row, "instances of " + counted(instance, "GPU") + " are predicted as nodes of " +
                            std::to_string(price.gpu.node_gpus) +
                            "; for their real network, name a topology file in place of the GPU");

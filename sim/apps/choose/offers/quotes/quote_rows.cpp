@@ -159,8 +159,13 @@ QuotedTerm term_in(const QuoteRow& row, const QuoteCell& cell) {
     return is_yes == names_spot(column.words) ? QuotedTerm{.term = Term::kSpot} : QuotedTerm{};
   if (is_blank_cell(cell.text) || is_listed(lower_case(cell.text), "false n")) return {};
   double unit = is_listed(column.name, "commitment contract") ? kHoursPerQuotedMonth : 0;
-  for (const std::string& word : column.words)
-    if (word != "min" && hours_in_unit(word) >= 1) unit = hours_in_unit(word);
+  QuoteWords units = words_except(column.words, "min");
+  std::erase_if(units, [](const std::string& word) { return hours_in_unit(word) < 1; });
+  // Neither "hours per month" nor "GPU hours" is the length of a term.
+  if (!units.empty())
+    unit = units.size() > 1 || (has_word(column.words, "gpu node") && hours_in_unit(units[0]) == 1)
+               ? 0
+               : hours_in_unit(units[0]);
   QuotedTerm term = read_term(quote_words(cell.text), unit);
   // Unknown words such as "dedicated" next to a recognized term get a warning. Reject qualifiers
   // that change its meaning, as in "12 months or less".
