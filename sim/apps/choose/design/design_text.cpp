@@ -24,9 +24,6 @@
 namespace stepcast {
 namespace {
 
-/// The number of significant digits in printed costs and step times. It is one more than in other
-/// reports, because designs differ by fractions of a percent.
-constexpr int kDesignDigits = 4;
 /// Designs whose costs differ by less than this fraction are reported as tied, because prices and
 /// step times are too uncertain to rank them.
 constexpr double kTiedCosts = 0.01;
@@ -34,14 +31,6 @@ constexpr double kTiedCosts = 0.01;
 const PricedFabric& chosen_of(const FabricComparison& comparison) {
   return comparison.fabrics[comparison.chosen];
 }
-
-/// Returns the fraction by which `value` exceeds `base`. Both are first rounded as for printing, so
-/// that the result agrees with the printed numbers.
-double shown_excess(Dollars value, Dollars base) {
-  return as_shown(value.value(), kDesignDigits) / as_shown(base.value(), kDesignDigits) - 1;
-}
-
-std::string signed_percent(double fraction) { return printed("%+.1f %%", 100 * fraction); }
 
 std::string less_or_more(double excess) {
   return printed(excess > 0 ? "%.1f %% more" : "%.1f %% less", 100 * std::abs(excess));
@@ -90,10 +79,10 @@ Table figures_table(const FabricComparison& comparison) {
     Table::Row& row =
         table.add({with_thousands(static_cast<double>(fabric.gear.switches)),
                    money.number(fabric.network_price.value()),
-                   step.text(fabric.candidate.report->expected_step_time.value(), kDesignDigits)});
+                   step.text(fabric.candidate.report->expected_step_time.value(), kFabricDigits)});
     if (comparison.cheapest_tokens)
       row.cells.insert(row.cells.end(),
-                       {with_thousands(as_shown(fabric.owned_cost.value(), kDesignDigits)),
+                       {owned_cost_text(fabric),
                         signed_percent(shown_excess(fabric.owned_cost, chosen.owned_cost))});
   }
   return table;
@@ -306,7 +295,7 @@ Table jobs_table(const DesignResult& result) {
       const Report& report = result.designs[index].steps[job].report;
       const Seconds time = report.expected_step_time;
       table.add({std::to_string(fabric_row(result.shown, index)), result.jobs[job].name,
-                 unit_of_step(time).text(time.value(), kDesignDigits), report.facts->plan_summary});
+                 unit_of_step(time).text(time.value(), kFabricDigits), report.facts->plan_summary});
     }
   return table;
 }

@@ -155,7 +155,9 @@ void rank_by_money(OfferComparison& comparison) {
   const auto refused = std::stable_partition(plans.begin(), plans.end(),
                                              [](const PricedPlan& p) { return p.refused.empty(); });
   const std::span<PricedPlan> priced(plans.begin(), refused);
-  const auto cost = [&](const PricedPlan& p) { return expected_objective(comparison, p); };
+  const auto cost = [&](const PricedPlan& p) {
+    return with_days(comparison, p.bill.money, p.bill);
+  };
   std::ranges::stable_sort(priced, {},
                            [&](const PricedPlan& p) { return ranking_key(comparison, p); });
   for (PricedPlan& plan : priced) {

@@ -462,24 +462,6 @@ std::string bill_text(const Bill& bill) {
   return duration_text(bill.run.time) + " and " + money_text(bill.money);
 }
 
-std::string time_range_text(const PricedPlan& plan) {
-  const double seconds = plan.bill.run.time.value();
-  const auto in_unit = [&](double unit, const char* name) {
-    return count_text(seconds / unit) + name + count_text(plan.low.run.time.value() / unit) +
-           " to " + count_text(plan.high.run.time.value() / unit) + ")";
-  };
-  if (seconds >= 2 * 86400) return in_unit(86400, " days (");
-  if (seconds >= 3600) return in_unit(3600, " h (");
-  return in_unit(60, " min (");
-}
-
-std::string cost_range_text(const PricedPlan& plan) {
-  const std::string expected = count_text(plan.bill.money.value());
-  if (plan.low.money == plan.high.money) return expected + " (fixed)";
-  return expected + " (" + count_text(plan.low.money.value()) + " to " +
-         count_text(plan.high.money.value()) + ")";
-}
-
 std::string price_text(DollarsPerHour price) { return printed("%.2f", price.value()); }
 
 std::string chance_text(const RunLimits& limits, double chance) {

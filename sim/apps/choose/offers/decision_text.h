@@ -72,10 +72,6 @@ std::string difference_text(double value, double base);
 
 /// Formats a run's duration and cost: "38.2 days and 187 k USD".
 std::string bill_text(const Bill& bill);
-/// Formats the expected duration with its range: "38.2 days (33 to 51)".
-std::string time_range_text(const PricedPlan& plan);
-/// Formats the expected cost with its range: "187 k (160 k to 250 k)".
-std::string cost_range_text(const PricedPlan& plan);
 /// Formats an hourly price without its unit: "2.50".
 std::string price_text(DollarsPerHour price);
 /// Formats the probability of meeting the deadline and budget, such as "93 %". Extreme

@@ -33,18 +33,6 @@ bool have_different_gpus(const std::vector<FabricCandidate>& candidates) {
   return devices.size() > 1;
 }
 
-/// Returns the index of the network with the lowest `key` among those that have a prediction, or
-/// fabrics.size() if none has. Ties go to the first.
-template <typename Key>
-std::size_t lowest(const std::vector<PricedFabric>& fabrics, Key key) {
-  std::size_t best = fabrics.size();
-  for (std::size_t i = 0; i < fabrics.size(); ++i)
-    if (fabrics[i].candidate.report &&
-        (best == fabrics.size() || key(fabrics[i]) < key(fabrics[best])))
-      best = i;
-  return best;
-}
-
 bool have_same_network(const Topology& a, const Topology& b) {
   return a.fabric == b.fabric && a.data_centers == b.data_centers && a.hardware == b.hardware &&
          &network_kind_of(a) == &network_kind_of(b) && a.node.gpus == b.node.gpus &&
@@ -113,23 +101,22 @@ FabricComparison compare_fabrics(std::vector<FabricCandidate> candidates, std::s
     candidate.server_price_per_gpu = known_server_price(candidate, candidates);
   for (FabricCandidate& candidate : candidates)
     fabrics.push_back(priced_fabric(std::move(candidate)));
-  const auto time = [](const PricedFabric& fabric) {
-    return time_per_trillion_tokens(*fabric.candidate.report);
-  };
-  comparison.fastest = lowest(fabrics, time);
-  if (comparison.fastest == fabrics.size())
+  for (std::size_t i = 0; i < fabrics.size(); ++i)
+    if (fabrics[i].candidate.report) comparison.ranking.push_back(i);
+  if (comparison.ranking.empty())
     throw Error(ErrorKind::kInfeasible, "none of the networks can run the job; with " +
                                             fabrics.front().candidate.name + ": " +
                                             fabrics.front().candidate.refused);
-  for (PricedFabric& fabric : fabrics)
-    if (fabric.candidate.report)
-      fabric.relative_time = time(fabric) / time(fabrics[comparison.fastest]);
-  const std::size_t cheapest =
-      lowest(fabrics, [](const PricedFabric& fabric) { return fabric.owned_cost; });
+  const auto time = [&](std::size_t i) {
+    return time_per_trillion_tokens(*fabrics[i].candidate.report);
+  };
+  comparison.fastest = std::ranges::min(comparison.ranking, {}, time);
+  for (const std::size_t i : comparison.ranking)
+    fabrics[i].relative_time = time(i) / time(comparison.fastest);
+  const std::size_t cheapest = std::ranges::min(
+      comparison.ranking, {}, [&](std::size_t i) { return fabrics[i].owned_cost; });
   if (fabrics[cheapest].owned_cost > Dollars(0)) comparison.cheapest_tokens = cheapest;
   comparison.limits_time = within || !comparison.cheapest_tokens;
-  for (std::size_t i = 0; i < fabrics.size(); ++i)
-    if (fabrics[i].candidate.report) comparison.ranking.push_back(i);
   std::ranges::stable_sort(comparison.ranking, {}, [&](std::size_t i) {
     return std::tuple(comparison.is_too_slow(fabrics[i]), !fabrics[i].gear.warnings.empty(),
                       comparison.cheapest_tokens ? fabrics[i].owned_cost : fabrics[i].network_price,

@@ -26,19 +26,6 @@
 namespace stepcast {
 namespace {
 
-/// The significant digits of step times and costs in network comparisons. This is one more than
-/// elsewhere, because networks often differ by less than a percent.
-constexpr int kFabricDigits = 4;
-
-std::string owned_cost_text(const PricedFabric& fabric) {
-  return with_thousands(as_shown(fabric.owned_cost.value(), kFabricDigits));
-}
-
-std::string excess_text(double value, double base) {
-  return printed("%+.1f %%",
-                 100 * (as_shown(value, kFabricDigits) / as_shown(base, kFabricDigits) - 1));
-}
-
 bool has_failed_uplinks(const FabricComparison& comparison) {
   return std::ranges::any_of(comparison.fabrics, [](const PricedFabric& fabric) {
     return fabric.candidate.failed_uplink.has_value();
@@ -189,11 +176,10 @@ Table fabric_table(const FabricComparison& comparison) {
     if (comparison.cheapest_tokens)
       row.cells.insert(row.cells.end(),
                        {owned_cost_text(fabric),
-                        excess_text(fabric.owned_cost.value(), chosen.owned_cost.value())});
+                        signed_percent(shown_excess(fabric.owned_cost, chosen.owned_cost))});
     if (has_failed_uplinks(comparison))
-      row.cells.push_back(candidate.failed_uplink
-                              ? printed("%+.1f %%", 100 * (*candidate.failed_uplink - 1))
-                              : "-");
+      row.cells.push_back(candidate.failed_uplink ? signed_percent(*candidate.failed_uplink - 1)
+                                                  : "-");
     row.cells.push_back(fabric_remarks(comparison, fabric));
     row.colour = fabric_colour(comparison, index);
     if (&fabric != &chosen && index != comparison.fastest)
@@ -220,7 +206,7 @@ Table fabric_parts_table(const FabricComparison& comparison) {
         .add({std::to_string(table.rows.size() + 1),
               fabric.candidate.name.starts_with('{') ? fabric.candidate.label
                                                      : fabric.candidate.name,
-              printed("%+.1f %%", 100 * (fabric.relative_time - 1)),
+              signed_percent(fabric.relative_time - 1),
               with_thousands(static_cast<double>(fabric.gear.switches)),
               with_thousands(static_cast<double>(fabric.gear.transceivers))})
         .notes = {shown_fields(to_text(fabric.candidate.plan))};
@@ -329,6 +315,16 @@ void write_fabric(JsonWriter& json, const FabricComparison& comparison, std::siz
 }
 
 }  // namespace
+
+std::string owned_cost_text(const PricedFabric& fabric) {
+  return with_thousands(as_shown(fabric.owned_cost.value(), kFabricDigits));
+}
+
+double shown_excess(Dollars value, Dollars base) {
+  return as_shown(value.value(), kFabricDigits) / as_shown(base.value(), kFabricDigits) - 1;
+}
+
+std::string signed_percent(double fraction) { return printed("%+.1f %%", 100 * fraction); }
 
 std::string fabrics_title(const FabricComparison& comparison) {
   const FabricCandidate& chosen = comparison.fabrics[comparison.chosen].candidate;

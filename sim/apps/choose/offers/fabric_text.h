@@ -14,6 +14,14 @@ namespace stepcast {
 /// The text between a network's name and a warning that explains why it cannot be built.
 inline constexpr const char* kCannotBeBuilt = " cannot be built as described. ";
 
+/// The significant digits of step times and costs in network comparisons. This is one more than
+/// elsewhere, because networks often differ by less than a percent.
+inline constexpr int kFabricDigits = 4;
+std::string owned_cost_text(const PricedFabric& fabric);
+/// Returns the fraction by which `value` exceeds `base`, after both are rounded as for printing.
+double shown_excess(Dollars value, Dollars base);
+std::string signed_percent(double fraction);
+
 /// Returns the comparison's title, such as "Networks for Llama 3 70B on 1,024 x H100, by routing".
 std::string fabrics_title(const FabricComparison& comparison);
 

@@ -12,6 +12,7 @@
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
 #include "sim/base/text/human_text.h"
+#include "sim/base/text/shown_unit.h"
 #include "sim/predict/facts.h"
 #include "sim/report/facts_report.h"
 #include "sim/topology/device_labels.h"
@@ -37,15 +38,25 @@ std::string common_software(const OfferComparison& comparison, const Scenario& f
   return text;
 }
 
+/// Formats a figure, its unit and its range: "38.2 days (33 to 51)".
+std::string with_range(double expected, const std::string& unit, double low, double high) {
+  return count_text(expected) + unit + " (" + count_text(low) + " to " + count_text(high) + ")";
+}
+
 /// Returns the table cells for `plan`. `wide` must be the same choice priced with 90 % prediction
 /// intervals; it supplies the ranges of duration and cost.
 std::vector<std::string> choice_cells(const OfferComparison& comparison, const PricedPlan& plan,
                                       const PricedPlan& wide) {
+  const ShownUnit unit = unit_of_run(std::max(wide.bill.run.time, Seconds(60)));
+  const auto time = [&](const Bill& bill) { return bill.run.time.value() / unit.size; };
+  const double cost = wide.bill.money.value();
   return {std::to_string(row_of(comparison, plan)) + (plan.on_front ? "*" : ""),
           comparison.offers[plan.offer].name,
           with_thousands(static_cast<double>(comparison.answers[plan.answer].num_gpus)),
-          time_range_text(wide),
-          cost_range_text(wide),
+          with_range(time(wide.bill), " " + unit.name, time(wide.low), time(wide.high)),
+          wide.low.money == wide.high.money
+              ? count_text(cost) + " (fixed)"
+              : with_range(cost, "", wide.low.money.value(), wide.high.money.value()),
           price_text(plan.bill.price),
           plan.even_at ? price_text(*plan.even_at) : "-"};
 }

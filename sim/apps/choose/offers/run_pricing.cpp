@@ -176,10 +176,6 @@ Dollars budget_for(const PricedPlan& plan) {
   return plan.bill.money * (plan.speed_uncertainty > 0 ? exponential(plan.speed_uncertainty) : 1);
 }
 
-double expected_objective(const OfferComparison& comparison, const PricedPlan& plan) {
-  return with_days(comparison, plan.bill.money, plan.bill).value();
-}
-
 double cautious_objective(const OfferComparison& comparison, const PricedPlan& plan) {
   return with_days(comparison, budget_for(plan), plan.bill).value();
 }

@@ -52,12 +52,7 @@ Dollars budget_for(const PricedPlan& plan);
 /// if it does. The faster of two equally expensive plans counts.
 bool is_cheapest(const PricedPlan& plan, std::span<const PricedPlan> plans);
 
-/// Returns the value to minimize: the expected cost in USD plus the cost of waiting.
-double expected_objective(const OfferComparison& comparison, const PricedPlan& plan);
-
-/// Returns the value by which cluster choices are ranked; lower is better. It equals
-/// expected_objective(), except that the cost includes a safety margin for the uncertainty of the
-/// predicted speed.
+/// Returns the value by which cluster choices are ranked: budget_for() plus the cost of waiting.
 double cautious_objective(const OfferComparison& comparison, const PricedPlan& plan);
 
 /// Returns the number of measured runs on the GPU type of `report` if there are too few to validate
