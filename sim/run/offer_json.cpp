@@ -16,39 +16,27 @@ constexpr std::array kTerms = {Term::kOnDemand, Term::kSpot, Term::kReserved, Te
                                Term::kOwned};
 constexpr double kMaxHours = 24 * 366 * 50;
 
-/// A field of a GPU price offer that is valid only for certain contract types, such as spot or
-/// reserved.
+/// The fields of an offer that are valid only for certain terms. Both are separated by spaces.
 struct OfTerm {
-  std::string_view field;
-  std::array<Term, 2> terms;
+  std::string_view terms, fields;
 };
 constexpr OfTerm kOfTerm[] = {
-    {"interruptions_per_node_day", {Term::kSpot, Term::kSpot}},
-    {"notice", {Term::kSpot, Term::kSpot}},
-    {"wait", {Term::kSpot, Term::kSpot}},
-    {"min_hours", {Term::kReserved, Term::kBlock}},
-    {"months", {Term::kReserved, Term::kBlock}},
-    {"upfront_per_gpu", {Term::kReserved, Term::kBlock}},
-    {"upfront_share", {Term::kReserved, Term::kBlock}},
-    {"capital", {Term::kOwned, Term::kOwned}},
-    {"years", {Term::kOwned, Term::kOwned}},
-    {"interest", {Term::kOwned, Term::kOwned}},
-    {"resale", {Term::kOwned, Term::kOwned}},
-    {"operation", {Term::kOwned, Term::kOwned}},
-    {"share_in_use", {Term::kOwned, Term::kOwned}},
-    {"electricity_price", {Term::kOwned, Term::kOwned}},
-    {"power_usage_effectiveness", {Term::kOwned, Term::kOwned}},
-};
+    {"spot", "interruptions_per_node_day notice wait"},
+    {"reserved block", "min_hours months upfront_per_gpu upfront_share"},
+    {"owned",
+     "capital years interest resale operation share_in_use electricity_price "
+     "power_usage_effectiveness"}};
 
 /// Rejects the offer's fields that do not apply to its contract type `term`, such as spot or
 /// reserved. Marks them as read, so that they are not also reported as unknown keys.
 void reject_fields_of_other_terms(Fields& fields, Term term) {
   for (const OfTerm& row : kOfTerm)
-    if (fields.has(row.field) && is_of_other_terms(row.field, name_of(term))) {
-      fields.child(row.field);
-      fields.reject(row.field, ": does not apply to this offer's term; it applies to term " +
-                                   std::string(name_of(row.terms.front())));
-    }
+    for (const std::string& field : split_at(row.fields, " "))
+      if (fields.has(field) && !is_listed(name_of(term), row.terms)) {
+        fields.child(field);
+        fields.reject(field, ": does not apply to this offer's term; it applies to term " +
+                                 split_at(row.terms, " ").front());
+      }
   if (term == Term::kOwned && fields.has("price_per_gpu_hour")) {
     fields.child("price_per_gpu_hour");
     fields.reject("price_per_gpu_hour",
@@ -162,9 +150,9 @@ std::string to_text(std::chrono::year_month_day date) {
 }
 
 bool is_of_other_terms(std::string_view field, std::string_view term) {
-  const auto* const row = std::ranges::find(kOfTerm, field, &OfTerm::field);
-  return row != std::end(kOfTerm) && term != name_of(row->terms[0]) &&
-         term != name_of(row->terms[1]);
+  return std::ranges::any_of(kOfTerm, [&](const OfTerm& row) {
+    return is_listed(field, row.fields) && !is_listed(term, row.terms);
+  });
 }
 
 Offer read_offer(const JsonValue& value, Problems& problems) {

@@ -48,6 +48,20 @@ TEST(CompareOffers, FindsThePriceAtWhichAnOfferStopsBeingTheCheapest) {
   EXPECT_FALSE(comparison.plans[1].on_front) << "slower and dearer";
 }
 
+// An offer of 8 GPUs holds a job of 4 and its spare, which is billed as 4 GPUs too.
+TEST(CompareOffers, AJobWithinOneNodeNeedsOnlyASpareOfItsOwnSize) {
+  OfferComparison comparison;
+  comparison.run.spare_nodes = 1;
+  Offer offer;
+  offer.max_gpus = 8;
+  ClusterAnswer known = answer("dgx-h100", 2);
+  known.scenario->topology = load_topology("dgx-h100", Library{.root = STEPCAST_SOURCE_DIR});
+  StepFacts facts;
+  facts.global_batch_size = 32;
+  known.best->report->facts = std::make_shared<StepFacts>(facts);
+  EXPECT_EQ(neighboring_counts(comparison, offer, known), (std::vector<std::int64_t>{1, 4}));
+}
+
 TEST(CompareOffers, TheFrontHoldsWhatNothingBeatsInDaysAndMoney) {
   OfferComparison comparison;
   comparison.answers = {answer("a", 64), answer("b", 64), answer("c", 64), answer("d", 64)};

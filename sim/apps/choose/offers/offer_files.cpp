@@ -1,7 +1,6 @@
 #include "sim/apps/choose/offers/offer_files.h"
 
 #include <algorithm>
-#include <array>
 #include <filesystem>
 #include <utility>
 
@@ -23,18 +22,9 @@
 namespace stepcast {
 namespace {
 
-constexpr std::array<std::string_view, 12> kNumbers = {"rented_in",
-                                                       "min_hours",
-                                                       "max_hours",
-                                                       "max_gpus",
-                                                       "interruptions_per_node_day",
-                                                       "years",
-                                                       "interest",
-                                                       "resale",
-                                                       "operation",
-                                                       "share_in_use",
-                                                       "power_usage_effectiveness",
-                                                       "upfront_share"};
+constexpr std::string_view kNumbers =
+    "rented_in min_hours max_hours max_gpus interruptions_per_node_day years interest resale "
+    "operation share_in_use power_usage_effectiveness upfront_share";
 
 /// Returns the unit that is assumed for a number without a unit in the price column `column`.
 /// Returns an empty string for columns without a default unit.
@@ -78,7 +68,7 @@ std::string object_of(const QuoteSheet& sheet, const QuotedOffer& offer,
     if (field.empty() || cells.text(name).empty() || offer.texts.contains(field) ||
         is_for_other_price(field))
       continue;
-    if (std::ranges::find(kNumbers, field) != kNumbers.end())
+    if (is_listed(field, kNumbers))
       json.member(field, *cells.number(name));
     else
       json.member(field, with_unit(name, cells));

@@ -77,7 +77,8 @@ class OffersAnswer {
     document.gap();
     document.paragraph(ranking_text(comparison_));
     document.paragraph(assumptions_text());
-    document.paragraph(rental_line());
+    document.paragraph(rental_text(
+        comparison_, comparison_.run.setup ? "" : " (assumed; set --setup-time and --min-rental)"));
     document.paragraph(owned_costs_text());
     document.paragraph("Plan: " + report_of(first_).facts->plan_summary + ".");
     if (const auto& economies = answer_of(first_).economies; !economies.empty())
@@ -113,14 +114,6 @@ class OffersAnswer {
     return comparison_.answers[plan.answer];
   }
   const Report& report_of(const PricedPlan& plan) const { return *answer_of(plan).best->report; }
-
-  /// Returns a sentence that states the setup time and the minimum billed time of the top-ranked
-  /// row. If the user did not specify a setup time, the sentence also names the flags that set both
-  /// values.
-  std::string rental_line() const {
-    return rental_text(
-        comparison_, comparison_.run.setup ? "" : " (assumed; set --setup-time and --min-rental)");
-  }
 
   /// Returns a sentence that lists the cost of ownership per 10^12 tokens for each offer's best
   /// row, followed by any warnings about its network.
