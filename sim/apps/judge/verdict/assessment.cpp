@@ -116,7 +116,7 @@ std::vector<Assessment> assess(const MeasuredRuns& all, const Acceptance& accept
   MeasuredRuns explained = all;
   if (first.sustained && !first.history.slows_down())
     explained.runs[index].scenario.published.step_time = Seconds(first.sustained->time->measured);
-  first.causes = rank_causes(explained, index, library, on_work, first.run->split);
+  first.causes = rank_causes(explained, index, library, on_work);
   return assessments;
 }
 

@@ -30,8 +30,7 @@ double deviation_of(const SymptomReading& reading, const StepState& state) {
 /// Holds the hypotheses about one run while the evidence is applied to them.
 class CauseInference {
  public:
-  CauseInference(const MeasuredRuns& all, const MeasuredRun& run, const Library& library,
-                 const MeasuredSplit& split)
+  CauseInference(const MeasuredRuns& all, const MeasuredRun& run, const Library& library)
       : all_(all),
         run_(run),
         discrepancy_(run),
@@ -42,8 +41,8 @@ class CauseInference {
                    findings_.benchmarks),
         healthy_(simulator_.healthy()) {
     healthy_.spread = discrepancy_.expected_spread(0);
-    add_split_readings(split.ranks.empty() ? findings_.split : split, num_ranks(run.scenario),
-                       healthy_, findings_.readings);
+    add_split_readings(run.split.ranks.empty() ? findings_.split : run.split,
+                       num_ranks(run.scenario), healthy_, findings_.readings);
     discrepancy_.add_log_readings(findings_.readings);
     if (simulator_.is_timed()) times_.emplace(run, discrepancy_.step(), discrepancy_.before());
   }
@@ -302,11 +301,10 @@ class CauseInference {
 }  // namespace
 
 CauseRanking rank_causes(const MeasuredRuns& all, std::size_t run, const Library& library,
-                         const std::function<void(const std::string& work)>& on_work,
-                         const MeasuredSplit& split) {
+                         const std::function<void(const std::string& work)>& on_work) {
   const Verdict verdict = all.runs[run].verdict();
   if (!verdict.time && !verdict.memory) return {};
-  return CauseInference(all, all.runs[run], library, split).rank(on_work);
+  return CauseInference(all, all.runs[run], library).rank(on_work);
 }
 
 }  // namespace stepcast

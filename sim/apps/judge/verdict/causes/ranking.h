@@ -7,7 +7,6 @@
 #include <string>
 #include <vector>
 
-#include "sim/apps/judge/verdict/causes/measured_split.h"
 #include "sim/apps/judge/verdict/measured_run.h"
 
 namespace stepcast {
@@ -50,11 +49,9 @@ struct CauseRanking {
   std::optional<Suggestion> next_measurement;
 };
 
-/// Ranks the causes for `all.runs[run]`, given the other runs, the findings and `split`, which a
-/// runtime may have measured itself. Calls `on_work` before each simulated cause. Throws the errors
-/// of read_findings().
+/// Ranks the causes for `all.runs[run]`, given the other runs and the findings. Calls `on_work`
+/// before each simulated cause. Throws the errors of read_findings().
 CauseRanking rank_causes(const MeasuredRuns& all, std::size_t run, const Library& library,
-                         const std::function<void(const std::string& work)>& on_work = {},
-                         const MeasuredSplit& split = {});
+                         const std::function<void(const std::string& work)>& on_work = {});
 
 }  // namespace stepcast
