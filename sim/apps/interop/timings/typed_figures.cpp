@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "sim/apps/interop/timings/line_cursor.h"
 #include "sim/apps/interop/timings/log_clocks.h"
 #include "sim/apps/interop/timings/witnesses.h"
 #include "sim/base/messages/problem_codes.h"
@@ -74,8 +75,10 @@ std::pair<double, MeasuredUnit> typed_number(const std::string& text) {
 }
 
 /// Returns whether the words of a unit state different times, as in "tps/min" and "tokens/s/h".
-bool mixes_time_units(std::string text) {
-  text.erase(0, text.find_last_of("0123456789") + 1);
+bool mixes_time_units(std::string_view text) {
+  text.remove_prefix(text.find_last_of("0123456789") + 1);
+  skip_blanks(text);
+  take_multiplier(text);  // Its "M" is no minute.
   double seconds = 0;
   for (const std::string& word : name_words(text)) {
     const MeasuredUnit part = unit_named(word);
