@@ -265,6 +265,23 @@ TEST(AnyLog, TheTailOfABarIsNoJumpOfItsCounter) {
   EXPECT_NEAR(figures.step_time_p90.value(), 2.305, 0.035);
 }
 
+TEST(AnyLog, ASlowFirstStepDoesNotLingerInTheMeanSpeedOfABar) {
+  // Lightning shows the mean since the start of the epoch. Only the first step takes 148 s more.
+  std::string text;
+  for (int epoch = 0; epoch < 3; ++epoch)
+    for (int step = 1; step <= 100; ++step) {
+      const int elapsed = 2 * step + (epoch == 0 ? 148 : 0);
+      text += printed("Epoch %d: %d%%|# | %d/100 [%02d:%02d<01:00, %.2fs/it, loss=3.1]\n", epoch,
+                      step, step, elapsed / 60, elapsed % 60, 1.0 * elapsed / step);
+    }
+  const RunTimes times = measured_text(text).times;
+  ASSERT_FALSE(times.intervals.empty());
+  for (const StepInterval& interval : times.intervals)
+    if (interval.kind == StepInterval::Kind::kTraining) {
+      EXPECT_NEAR(interval.step_time.value(), 2, 0.02) << interval.last_step;
+    }
+}
+
 TEST(AnyLog, AJsonArrayOnOneLineIsReadToItsEnd) {
   const std::string object =
       R"({"step": $n(10), "step_time": 2.01, "note": ")" + std::string(5000, '.') + "\"}, ";
@@ -330,6 +347,8 @@ TEST(TypedMeasurement, EveryUnitGivesTheStepTime) {
                            "2 s/it",
                            "30 steps/min",
                            "65.5k tokens/s total",
+                           "0.0655M tokens/s",
+                           "0.0655 M tok/s total",
                            "8,192 tok/s/GPU",
                            "8192 tokens per second per GPU",
                            "65536 tokens/s/node",

@@ -50,6 +50,7 @@ constexpr std::array kCrashTexts = {
     "slurmstepd: error: *** JOB 1 ON n1 CANCELLED AT noon DUE TO TIME LIMIT ***\n",
     "CUDA out of memory.\n",
     "loss: nan\n",
+    "loss -> nan\n",
     "{'train/loss': tensor(-inf)}\n",
     "{'loss': 0.0, 'grad_norm': nan}\n"};
 constexpr std::array kHarmlessTexts = {
@@ -191,6 +192,34 @@ TEST_F(FailClosed, ASpaceBetweenThousandsHidesNoStall) {
   for (int step = 1; step <= 60; ++step)
     log += printed("[%d/60] %s200.1 ms/step loss 3.1\n", step, step == 30 ? "512 " : "");
   EXPECT_TRUE(fails({log}));
+}
+
+TEST_F(FailClosed, AStallCountsHoweverItsLineShowsIt) {
+  // One step of 600 s among 60 of 0.2 s raises the mean to over 10 s.
+  for (const auto& [usual, stalled] : {std::pair("200.1 ms/step", "600.0 s/step"),
+                                       {"5.01 it/s", "600.00 s/it"},
+                                       {"speed 5.01 it/s", "speed 600.00 s/it"},
+                                       {"5.01 it/s", "0.00 it/s"},
+                                       {"step_time 0.20s", "step_time 600.00s retries 3"},
+                                       {"step_time 0.20s", "data_time 599.80s step_time 600.00s"}})
+    for (const bool stalls : {false, true}) {
+      std::string log;
+      for (int step = 1; step <= 60; ++step)
+        log += printed("step %d loss 3.1 %s\n", step, stalls && step == 30 ? stalled : usual);
+      EXPECT_EQ(fails({log}), stalls) << stalled;
+    }
+}
+
+TEST_F(FailClosed, TheWorkOfALaterCommandIsNoRecovery) {
+  std::string bar, evaluation;
+  for (int i = 1; i <= 20; ++i) {
+    bar += printed("Merging: %d%%|# | %d/20 [00:%02d<00:09, 1.00it/s]\n", 5 * i, i, i);
+    evaluation += printed("eval step %d/20 loss 3.1 step_time 0.1s\n", i);
+  }
+  for (const std::string& later : {bar, evaluation}) {
+    EXPECT_FALSE(fails({PlantedLog().text() + later}));
+    EXPECT_TRUE(fails({PlantedLog().text() + "RuntimeError: bad shape\n" + later}));
+  }
 }
 
 TEST_F(FailClosed, EachTableNeedsFiniteLossesAndAStepTime) {

@@ -234,12 +234,12 @@ FieldMeaning field_meaning(std::string_view label, std::string_view suffix) {
   if (suffix.starts_with(' ')) suffix.remove_prefix(1);
   const MeasuredUnit after = unit_named(suffix);
   const bool is_count = is_listed(suffix, "batch batches steps iters iterations updates epoch");
-  meaning.has_unit_suffix = suffix.empty() || suffix == "%" || is_count ||
-                            (!after.has_other_words && after.measure != Measure::kNone);
+  meaning.has_unit_suffix =
+      suffix == "%" || is_count || (!after.has_other_words && after.measure != Measure::kNone);
   meaning.name = label.empty() || is_count ? suffix : label;
   meaning.key = name_key(meaning.name);
   meaning.id = std::hash<std::string>()(meaning.key);
-  if (!meaning.has_unit_suffix) return meaning;
+  if (!meaning.has_unit_suffix && !suffix.empty()) return meaning;
   // Weights & Biases exports a column as "RUN - METRIC".
   std::string metric = meaning.name + (suffix == "%" ? "%" : "");
   if (const std::size_t dash = metric.rfind(" - "); dash != std::string::npos)
@@ -252,6 +252,10 @@ FieldMeaning field_meaning(std::string_view label, std::string_view suffix) {
   meaning.unit = filled_unit(after, unit_named(metric));
   meaning.role = role_of_field(words, meaning);
   meaning.has_plain_name &= !label.empty();
+  // A program may switch between "980 ms/step", "1.2 s/step" and "0.8 it/s" for one field.
+  if (label.empty() && meaning.clarity == FieldMeaning::Clarity::kPerStep &&
+      meaning.unit.span != MeasuredUnit::Span::kMicrobatch)
+    meaning.id = std::hash<std::string>()("s/step");
   if (meaning.role == FieldRole::kMemory && meaning.unit.scale == 0 && meaning.multiplier >= 1e6)
     meaning.unit.scale = std::exchange(meaning.multiplier, 1);
   if (meaning.role == FieldRole::kMemory && may_be_bytes) meaning.unit.scale = 1;

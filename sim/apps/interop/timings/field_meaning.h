@@ -45,7 +45,7 @@ struct FieldMeaning {
 
   std::string name = {};  ///< the name as logged, or the unit of a number without a name
   std::string key = {};   ///< the name_key() of `name`
-  std::uint64_t id = 0;   ///< a hash of `key`
+  std::uint64_t id = 0;   ///< a hash of `key`, but one for all unnamed speeds of steps
   FieldRole role = FieldRole::kOther;
   MeasuredUnit unit = {};
   double multiplier = 1;  ///< the value of a suffix such as the K of "13.4K"
@@ -56,7 +56,7 @@ struct FieldMeaning {
   bool may_be_clock = false;    ///< The name suggests a time since the start.
   bool is_peak = false;
   bool is_of_evaluation = false;
-  bool has_unit_suffix = false;  ///< The text after the number was understood.
+  bool has_unit_suffix = false;  ///< A known unit follows the number.
 };
 
 /// The words that make the number before them a number of steps, as a list for is_listed().

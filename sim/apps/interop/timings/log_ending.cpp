@@ -90,7 +90,7 @@ bool reports_fatal_signal(std::string_view text, bool has_metrics) {
 
 /// Removes the name at the end of `text`, with the punctuation after it, and returns that name.
 std::string_view take_last_name(std::string_view& text) {
-  text = text.substr(0, text.find_last_not_of(" \t:=\"'([+-|") + 1);
+  text = text.substr(0, text.find_last_not_of(" \t:=\"'([+-|>") + 1);
   const std::string_view name = text.substr(text.find_last_of(" \t:=\"'([{,;|") + 1);
   text.remove_suffix(name.size());
   return name;

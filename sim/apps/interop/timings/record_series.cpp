@@ -74,22 +74,28 @@ SeriesRow SeriesBuilder::row_of(const LogRecord& record, const RecordPlace& plac
     if (meaning.key.empty() && place.counter && i != place.counter &&
         (i > 0 || record.fields[*place.counter].meaning->key.empty()))
       continue;
+    const auto fits = [&](const FieldMeaning& column) {
+      return column.id == meaning.id && (column.unit.measure == meaning.unit.measure ||
+                                         (column.clarity == FieldMeaning::Clarity::kPerStep &&
+                                          column.clarity == meaning.clarity));
+    };
     std::size_t c = 0;
-    while (c < columns.size() && (columns[c].meaning.id != meaning.id || (filled >> c & 1) != 0 ||
-                                  columns[c].meaning.unit.measure != meaning.unit.measure))
-      ++c;
+    while (c < columns.size() && (!fits(columns[c].meaning) || (filled >> c & 1) != 0)) ++c;
     if (c == columns.size()) {
       if (c >= (meaning.role <= FieldRole::kLoss ? kMaxOtherColumns : kMaxColumns)) continue;
       columns.push_back(
           {.meaning = meaning, .resolution = field.resolution, .may_be_minutes = true});
       row.cells.emplace_back();
     }
-    // A program may print a field in changing units, such as "980ms" and "1.2s".
+    // A program may print a field in changing units, such as "980ms", "1.2s" and "0.8it/s".
     const double scale = columns[c].meaning.unit.scale;
     const double factor = scale > 0 && meaning.unit.scale > 0 ? meaning.unit.scale / scale : 1;
-    const double value = factor * field.value;
-    row.cells[c] = {value, value};
-    columns[c].resolution = std::min(columns[c].resolution, factor * field.resolution);
+    const bool is_inverse = columns[c].meaning.unit.measure != meaning.unit.measure;
+    const double value =
+        is_inverse ? 1 / (field.value * meaning.unit.scale * scale) : factor * field.value;
+    if (std::isfinite(value)) row.cells[c] = {value, value};
+    if (!is_inverse)
+      columns[c].resolution = std::min(columns[c].resolution, factor * field.resolution);
     columns[c].utc_offset = field.utc_offset;
     columns[c].may_be_minutes &= field.may_be_minutes;
     filled |= std::uint64_t{1} << c;

@@ -33,7 +33,7 @@ struct SeriesRow {
       0;  ///< the counter, plus the counts of earlier epochs if it starts over in each
   double reports = 1;
   std::vector<Cell> cells = {};
-  std::uint64_t shape = 0;  ///< a hash of the names from the counter to the end of its line
+  std::uint64_t shape = 0;  ///< a hash of the names that show whether its line is intact
   StepInterval::Kind pause = StepInterval::Kind::kTraining;  ///< what preceded the report
   bool begins_run = false, begins_epoch = false;
 

@@ -249,6 +249,20 @@ RowValues SeriesTimeline::bar_times() const {
   return times;
 }
 
+bool SeriesTimeline::bar_follows_clock() const {
+  constexpr double kTolerance = 0.05, kRoundingSeconds = 2;
+  const RowValues by_speed = bar_times(), by_clock = raw_clock_times({kBarElapsed});
+  double seconds = 0, excess = 0;
+  for (std::size_t i = first_; i < by_speed.size(); ++i) {
+    if (kinds_[i] != RecordKind::kTraining || std::isnan(by_speed[i] - by_clock[i])) continue;
+    seconds += by_clock[i] * steps_[i];
+    excess += (by_speed[i] - by_clock[i]) * steps_[i];
+    if (std::abs(excess) > kRoundingSeconds + kTolerance * seconds) return false;
+    if (seconds >= kUsualTicks) seconds = excess = 0;
+  }
+  return true;
+}
+
 RowValues SeriesTimeline::step_times(std::size_t column, const MeasuredUnit& unit,
                                      bool as_means) const {
   if (series_.is_bar && column == kBarSpeed) return bar_times();
@@ -310,9 +324,17 @@ std::vector<StepInterval> SeriesTimeline::intervals(std::size_t column, const Me
   const Seconds window(
       unit.span == UnitSpan::kRun ? (kUsualTicks - 0.5) * tick_of({column, unit.scale}) : 0);
   const double usual = statistics(times).value_or(StepStatistics{}).median;
+  // A stall rounds a rate with few digits to "0.00", which gives the least time that it took.
+  constexpr double kCoarseSteps = 1000;
+  const double resolution = series_.columns[column].resolution;
+  const bool is_coarse_rate = !series_.is_bar && unit.measure != MeasuredUnit::Measure::kTime &&
+                              median_value(column) < kCoarseSteps * resolution;
   std::vector<StepInterval> intervals;
   for (std::size_t i = 0; i < times.size(); ++i) {
-    const double time = is_step_time(times[i]) ? times[i] : by_clock[i];
+    double time = is_step_time(times[i]) ? times[i] : by_clock[i];
+    if (std::isnan(time) && is_coarse_rate && series_.rows[i].value(column) == 0 &&
+        kinds_[i] == RecordKind::kTraining && !series_.rows[i].begins_epoch && !intervals.empty())
+      time = seconds_per_step(resolution / 2, unit, job_);
     if (!is_step_time(time)) continue;
     const double untimed = (by_clock[i] - time) * steps_[i];
     StepInterval interval{.last_step = rounded_steps(series_.rows[i].position * steps_per_count_),

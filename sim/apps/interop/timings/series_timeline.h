@@ -58,6 +58,9 @@ class SeriesTimeline {
   bool is_cumulative(std::size_t column) const;
   /// Returns whether a field is the time that remains until the end of the counter.
   bool is_countdown(std::size_t column) const;
+  /// Returns whether the step times by a bar's speed sum to its elapsed time in every minute. They
+  /// do not if the speed has another smoothing than tqdm's default, such as Lightning's plain mean.
+  bool bar_follows_clock() const;
   /// Returns whether the number of steps between two reports is known.
   bool counts_steps() const { return counts_steps_; }
 

@@ -386,8 +386,17 @@ void TimesRecorder::rename_time_of_all_steps() {
 RecordPlace TimesRecorder::place_of_scanned() const {
   const std::vector<LogField>& fields = scanned_.fields;
   RecordPlace place{.counter = counter_in(fields)};
-  for (std::size_t i = place.counter.value_or(0) + 1; i < fields.size(); ++i)
-    place.shape = mixed_key(place.shape, fields[i].meaning->id);
+  // A time is intact if its unit or the usual name follows it. Other fields may come and go, as
+  // does a remark on a slow step. Without a known speed, the user may select any field.
+  const bool has_speed = scanned_.find(FieldRole::kSpeed) != nullptr;
+  bool may_be_cut = false;
+  for (std::size_t i = place.counter.value_or(0) + 1; i < fields.size(); ++i) {
+    const FieldMeaning& meaning = *fields[i].meaning;
+    const bool matters = !has_speed || meaning.role >= FieldRole::kRemainingTime ||
+                         meaning.role == FieldRole::kBatchSize;
+    if (std::exchange(may_be_cut, matters && !meaning.has_unit_suffix) || matters)
+      place.shape = mixed_key(place.shape, meaning.id);
+  }
   if (!place.counter || fields[*place.counter].meaning->role == FieldRole::kUpdateCounter)
     return place;
   const LogField* epoch = scanned_.find(FieldRole::kEpoch);
@@ -448,7 +457,12 @@ void TimesRecorder::close_record() {
   // The lines of a traceback may mention a loss, but have no counter.
   const bool has_speed =
       !series.is_bar && !series.is_evaluation && series.column_of(FieldRole::kSpeed);
-  if (rows > 0 && series.rows.size() != rows &&
+  // A script may go on to evaluate or export after its training has crashed, which is no recovery.
+  const bool is_other_work = !series.shows_training && (series.is_bar || series.is_evaluation) &&
+                             std::ranges::any_of(builders_, [](auto& entry) {
+                               return entry.second.series().shows_training;
+                             });
+  if (rows > 0 && series.rows.size() != rows && !is_other_work &&
       ((series.counter && (series.shows_training || has_speed)) || series.has_step_timer() ||
        series.column_of(FieldRole::kEpoch))) {
     const SeriesRow& last = series.rows.back();
