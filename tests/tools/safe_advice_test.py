@@ -18,6 +18,7 @@ Json = dict[str, Any]
 BINARY = os.environ["STEPCAST_BINARY"]
 MODELS = {"llama3.2-3b": 4, "llama3-8b": 8, "qwen2.5-14b": 8, "qwen3-32b": 16, "mixtral-8x7b": 32, "qwen3-30b-a3b": 16}
 STACKS = ["megatron-core", "torchtitan", "transformers", {"like": "transformers", "sharding": "deepspeed"}]
+SHALLOW = "--model llama3.2-1b --num-layers 2 --topology h100"
 MOE = {"model": "qwen3-30b-a3b", "topology": "dgx-b200", "num_gpus": 8, "stack": "megatron-core",
        "plan": {"ep": 8, "zero_stage": 1}, "training": {"global_batch_size": 64, "seq_len": 4096}}
 
@@ -112,6 +113,25 @@ class Suggestions(unittest.TestCase):
         text = screen(job)
         self.assertIn("overrides your plan.micro_batch_size", text)
         self.assertLess(text.count("overrides your"), text.count("% step time"))
+
+    def test_a_remedy_says_that_it_overrides_dp(self) -> None:
+        text = screen(f"predict {SHALLOW} --gpus 4 --dp 4 --seq-len 256k --global-batch-size 4")
+        self.assertGreater(text.count("--set plan.dp="), 0)
+        self.assertEqual(text.count("overrides your plan.dp"), text.count("--set plan.dp="))
+
+    def test_a_suggested_search_keeps_the_batch(self) -> None:
+        # 2 GPUs take 16 microbatches of 64 sequences each.
+        for command in ("memory", "explain"):
+            text = screen(f"{command} {SHALLOW} --gpus 2 --mbs 64 --gradient-accumulation-steps 16 --seq-len "
+                          + ("4k" if command == "memory" else "128"))
+            self.assertRegex(text, "stepcast search .* --global-batch-size 2048 More")
+        self.assertNotIn("--global-batch-size 16", screen(f"predict {SHALLOW} --gpus 2 --mbs 2 --batch-size 16"))
+
+    def test_a_job_that_ran_out_of_memory_is_not_said_to_fit(self) -> None:
+        for run_flags in ("--measured oom", "--set measured.out_of_memory=true"):
+            headline = run(f"memory {SHALLOW} --gpus 2 --mbs 1 {run_flags}").stdout.split("\n\n")[0]
+            self.assertIn("ran out of memory", headline)
+            self.assertNotIn("fits", headline)
 
     def test_a_gptq_checkpoint_is_sharded_only_with_bitsandbytes(self) -> None:
         job = {"model": "llama3-70b", "topology": "a10g-4", "num_gpus": 4, "stack": "transformers",

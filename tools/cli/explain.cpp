@@ -75,7 +75,9 @@ void add_step_after_explanation(Document& document, const Scenario& scenario,
   }
   const bool can_search = !scenario.recorded && !unsearchable_field(scenario);
   add_next_command(document, can_search ? "Find a faster plan" : "See what takes the memory",
-                   job_command(can_search ? "search" : "memory", options, !can_search), more);
+                   can_search ? plan_search_command(options, scenario.training.global_batch_size)
+                              : job_command("memory", options, true),
+                   more);
 }
 
 int explain_command(const ExplainArguments& arguments, const Options& options) {

@@ -28,12 +28,11 @@ constexpr Mode kCapturedMemory = {.name = "the memory of a capture",
                                   .reads = kMemory.reads,
                                   .ignores = {kWholeRunFlags, "--samples"}};
 
-void print_memory(Document document, const Workload& workload, bool can_search,
-                  const Options& options) {
-  can_search ? add_next_command(document, "Find a plan", job_command("search", options, false),
-                                "--verbose")
-             : add_next_command(document, "Predict the step", job_command("predict", options, true),
-                                "--verbose");
+/// `search` is the command that looks for a plan, or empty if the job needs none.
+void print_memory(Document document, const Workload& workload,
+                  const std::vector<std::string>& search, const Options& options) {
+  add_next_command(document, search.empty() ? "Predict the step" : "Find a plan",
+                   search.empty() ? job_command("predict", options, true) : search, "--verbose");
   print(answer_text(document, workload.source().notes));
 }
 
@@ -49,23 +48,30 @@ int memory_command(const MemoryArguments& arguments, const Options& options) {
     const RlPrediction prediction = predict_rl_with_progress(scenario);
     arguments.json ? print(rl_json(scenario, prediction))
                    : print_memory(rl_memory_document(scenario, prediction, arguments.detail()),
-                                  workload, true, options);
+                                  workload, job_command("search", options, false), options);
     return 0;
   }
   Scenario scenario = workload.scenario();
   // The notes have given the verdicts, against predictions that the runs had not corrected.
-  if (workload.source().measured && !arguments.json) scenario.published = {};
+  // A run that ran out of memory corrects nothing, so the answer itself must state it.
+  if (const auto& measured = workload.source().measured) {
+    if (!arguments.json) scenario.published = {};
+    for (const MeasuredRun& run : measured->runs)
+      if (run.is_of_job && !run.is_superseded && run.scenario.published.out_of_memory)
+        scenario.published = run.scenario.published;
+  }
   check_flags(workload.kind() == WorkloadKind::kCaptured ? kCapturedMemory : kMemory, options);
   Report report;
   {
     const Activity activity("computing peak memory");
     report = predict_memory(scenario);
   }
-  const bool needs_search =
-      report.fit == Fit::kDoesNotFit && !scenario.recorded && !unsearchable_field(scenario);
+  std::vector<std::string> search;
+  if (report.fit == Fit::kDoesNotFit && !scenario.recorded && !unsearchable_field(scenario))
+    search = plan_search_command(options, scenario.training.global_batch_size);
   arguments.json ? print(memory_json(scenario, report))
                  : print_memory(memory_document(scenario, report, arguments.detail()), workload,
-                                needs_search, options);
+                                search, options);
   return 0;
 }
 

@@ -108,12 +108,9 @@ void add_next_step(Document& document, const Scenario& scenario, const Report& r
     return add_next_command(
         document, report.facts->is_captured ? "Find what to change" : "Find the bottleneck",
         job_command("explain", options, true), more_of_a_step());
-  std::vector<std::string> words = job_command("search", options, false);
-  // These flags of the plan decide the default batch, too.
-  if (!options.is_given("scenario") && !options.is_given("--global-batch-size") &&
-      (options.is_given("--gradient-accumulation-steps") || options.is_given("--mbs")))
-    words.push_back("--global-batch-size " + std::to_string(report.facts->global_batch_size));
-  add_next_command(document, "Find a faster plan", std::move(words), more_of_a_step());
+  add_next_command(document, "Find a faster plan",
+                   plan_search_command(options, scenario.training.global_batch_size),
+                   more_of_a_step());
 }
 
 /// What was asked of slow parts and of steps that are not alike.
@@ -287,9 +284,9 @@ int predict_step(const PredictArguments& arguments, const Workload& workload,
 
 int predict_rl_step(const PredictArguments& arguments, const Workload& workload,
                     const Options& flags) {
-  RlScenario scenario = workload.rl();
+  const Workload job = with_tokens(workload, arguments.scenario.tokens());
+  const RlScenario scenario = job.rl();
   check_flags(kRlStep, flags);
-  scenario.trainer.run.tokens = arguments.scenario.tokens().value_or(scenario.trainer.run.tokens);
   const LaunchOptions launch = arguments.launch_options(workload, 0);
   const auto& measured = workload.source().measured;
   const std::vector<Assessment> runs =
@@ -314,8 +311,7 @@ int predict_rl_step(const PredictArguments& arguments, const Workload& workload,
     print(verdicts + answer_text(document, workload.source().notes));
   }
   const int code = arguments.verdict.exit_code(runs, workload.source().notes.all());
-  outputs_after_check(arguments, code)
-      .save(with_tokens(workload, arguments.scenario.tokens()), launch);
+  outputs_after_check(arguments, code).save(job, launch);
   return code;
 }
 

@@ -30,7 +30,7 @@ std::vector<std::string> overridden_fields(const std::vector<std::string>& setti
                                            const FixedFields& is_fixed) {
   std::vector<std::string> paths;
   for (const std::string& setting : settings)
-    if (std::string path = as_edit(setting).path; path != "plan.dp" && is_fixed && is_fixed(path))
+    if (std::string path = as_edit(setting).path; is_fixed && is_fixed(path))
       paths.push_back(std::move(path));
   return paths;
 }

@@ -16,7 +16,7 @@ namespace stepcast {
 /// Returns whether the user has fixed a field, given its path such as "plan.tp".
 using FixedFields = std::function<bool(const std::string& path)>;
 
-/// Returns the paths of the fixed fields that `settings` change, but for dp, which only follows.
+/// Returns the paths of the fixed fields that `settings` change.
 std::vector<std::string> overridden_fields(const std::vector<std::string>& settings,
                                            const FixedFields& is_fixed);
 

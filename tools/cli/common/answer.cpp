@@ -58,6 +58,16 @@ std::vector<std::string> job_command(const std::string& command, const Options& 
   });
 }
 
+std::vector<std::string> plan_search_command(const Options& options, std::int64_t batch) {
+  std::vector<std::string> words = job_command("search", options, false);
+  // These flags of the plan decide the default batch, too. Beside --mbs, --batch-size is global.
+  if (!options.is_given("scenario") && !options.is_given("--global-batch-size") &&
+      (options.is_given("--gradient-accumulation-steps") ||
+       (options.is_given("--mbs") && !options.is_given("--batch-size"))))
+    words.push_back("--global-batch-size " + std::to_string(batch));
+  return words;
+}
+
 void add_next_command(Document& document, std::string label, std::vector<std::string> words,
                       const std::string& more) {
   document.gap();

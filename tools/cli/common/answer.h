@@ -25,6 +25,9 @@ std::vector<std::string> typed_command(const std::string& command, const Options
 std::vector<std::string> job_command(const std::string& command, const Options& options,
                                      bool has_plan);
 
+/// Returns the `stepcast search` for other plans of the job, whose global batch size is `batch`.
+std::vector<std::string> plan_search_command(const Options& options, std::int64_t batch);
+
 /// Appends a suggested follow-up command to `document`. `label` introduces the command, `words` are
 /// its arguments, and `more` is a hint about how to get more information.
 void add_next_command(Document& document, std::string label, std::vector<std::string> words,

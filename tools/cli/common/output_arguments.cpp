@@ -108,7 +108,9 @@ void OutputArguments::freeze(const Workload& job, Seconds step_time) const {
 
 Workload with_tokens(const Workload& job, std::optional<double> tokens) {
   if (!tokens) return job;
-  return job.with(changes_to_tokens(*tokens));
+  Changes changes = changes_to_tokens(*tokens);
+  if (job.kind() == WorkloadKind::kRl) changes.emplace_back("rl.steps=null");
+  return job.with(changes);
 }
 
 }  // namespace stepcast::cli
