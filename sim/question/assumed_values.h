@@ -52,7 +52,8 @@ class AssumedValues {
 
   std::int64_t choose_gpus(const Topology& topology) {
     if (question_.num_gpus > 0) return question_.num_gpus;
-    return assume("--gpus", "num_gpus", topology.node.gpus);
+    return assume("--gpus", "num_gpus",
+                  number_set(given_, "topology.node.gpus", topology.node.gpus));
   }
 
   static bool changes_adapters(const Changes& changes) {

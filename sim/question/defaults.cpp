@@ -123,7 +123,11 @@ class DefaultsChooser : AssumedValues {
   bool is_set_to(const std::string& path, std::string_view values) const {
     return is_listed(value_set(given_, path).value_or(""), values);
   }
-  bool is_dpo() const { return is_set_to("training.objective", "dpo"); }
+  bool is_dpo() const {
+    const auto stated = in_file("training.objective");
+    return value_set(given_, "training.objective").value_or(stated ? json_or_text(*stated) : "") ==
+           "dpo";
+  }
 
   void choose_without_file() {
     const Model model = named_model();

@@ -165,10 +165,14 @@ ScenarioSource source_without_runs(const Question& question, const Library& libr
                 "as in --model llama3-8b --topology h100");
   if (is_listed(value_set(given, "training.objective").value_or(""), kRlMethods))
     throw Error(ErrorKind::kUnsupported, "training.objective: " + std::string(kRlIsNotModeled));
-  for (const std::string path : {"run.tokens", "run.samples"})
-    if (question.tokens > 0 && sets_within(given, path) &&
+  const std::string length = question.tokens > 0                    ? "--tokens"
+                             : number_set(given, "rl.steps", 0) > 0 ? "rl.steps"
+                                                                    : "";
+  for (const std::string path : {"run.tokens", "run.samples", "rl.steps"})
+    if (!length.empty() && path != length && sets_within(given, path) &&
         number_of<double>(value_set(given, path).value_or("")) != question.tokens)
-      notes.leave_out("other_run_length", path + ", because --tokens gives the length of the run",
+      notes.leave_out("other_run_length",
+                      path + ", because " + length + " gives the length of the run",
                       {{"path", path}});
   const UserFiles files = resolve_user_files(std::move(given), question, library, notes);
   if (files.changes.empty() && question.accumulation_steps == 0) return {question.scenario, {}};

@@ -105,6 +105,7 @@ class Spellings(Commands):
                                    ("--gpus 16,384", 3, "--gpus: "), ("--offload", 2, "--offload needs a value"),
                                    ("--nic-speed fast", 3, "--nic-speed: "),
                                    ("--gpus 8 --mtbf 8h --set num_gpus=16", 2, "--mtbf 8h: "),
+                                   ("--nodes 2 --mtbf 8h --set topology.node.gpus=4", 2, "--mtbf 8h: "),
                                    ("--gpus 8 --mtbf 8h --failures 1", 2, "--mtbf 8h: ")]:
             self.assertIn(start, self.stepcast(f"predict {JOB} --mbs 1 {flags}", code))
 
@@ -116,8 +117,36 @@ class Spellings(Commands):
     def test_failures_need_the_length_of_a_run(self) -> None:
         for run in ({}, {"tokens": 1e9}):
             self.write_scenario(run=run)
-            self.stepcast("predict s.json --failures 1")
-            self.assertEqual("no effect on one step" in self.notes, not run)
+            for flag in ("--failures 1", "--allowance 25%"):
+                self.stepcast(f"predict s.json {flag}")
+                self.assertEqual("no effect on one step" in self.notes, not run)
+
+    def test_the_default_gpus_are_one_node_of_the_given_size(self) -> None:
+        self.assertEqual(self.document(f"predict {JOB} --mbs 1 --gpus-per-node 2")["num_gpus"], 2)
+
+    def test_the_count_in_a_name_means_the_same_beside_set(self) -> None:
+        self.write_scenario()
+        wanted = self.document("predict s.json --topology 2xh100 --gpus 4")["step_time_s"]
+        for flags in ("--topology 2xh100 --set num_gpus=4", "--set topology=2xh100 --nodes 2"):
+            self.assertEqual(self.document(f"predict s.json {flags}")["step_time_s"], wanted)
+
+    def test_every_command_reads_a_model_size_in_set(self) -> None:
+        self.write_scenario()
+        self.assertIn("a valid scenario", self.stepcast("check s.json --set model=1b"))
+
+    def test_dpo_in_a_file_gets_adapters_without_dropout(self) -> None:
+        self.stepcast(f"predict {JOB} --gpus 1 --dpo -o dpo.json")
+        self.stepcast("check dpo.json --lora")
+        self.assertIn("--lora-r 16", self.notes)
+        self.assertNotIn("--lora-dropout", self.notes)
+
+    def test_tokens_replace_the_steps_of_rl(self) -> None:
+        run = self.document(f"predict {JOB} --gpus 1 --rl --prompts 8 --rl-steps 10 --tokens 1B -o rl.json")["run"]
+        self.assertIn("rl.steps, because --tokens", self.notes)
+        self.assertGreater(run["steps"], 10)
+        self.assertEqual(self.document("predict rl.json")["run"], run)
+        self.stepcast(f"check {JOB} --gpus 1 --rl --rl-steps 5 --samples 1k")
+        self.assertIn("run.samples, because rl.steps", self.notes)
 
     def test_null_on_a_misspelled_key_is_named(self) -> None:
         self.write_scenario(run={"tokenz": 1})

@@ -72,6 +72,17 @@ std::int64_t largest_count(const std::string& text) {
   return largest;
 }
 
+/// Returns the overrides of the cluster and of the GPU count among the values of --set.
+Changes size_overrides_in(const std::vector<std::string>& words) {
+  Changes changes;
+  for (std::string_view word : words) {
+    if (word == "--") break;
+    if (word.starts_with("--set=")) word.remove_prefix(word.find('=') + 1);
+    if (is_listed(word, "topology=* num_gpus=* gpus=*")) changes.emplace_back(word);
+  }
+  return changes;
+}
+
 /// Returns the GPUs of the usual server of the card `name` if `gpus` need several of them, or 0.
 std::int64_t repeated_server_gpus(const std::string& name, std::int64_t gpus,
                                   const Library& library) {
@@ -98,6 +109,17 @@ void spell_out_cluster(std::vector<std::string>& words, const Command& command) 
       names += (names.empty() ? "" : ",") + cluster_with_room(name, gpus, find_library());
     *list = names;
   }
+  const Changes sets =
+      typed.takes("--tp") && command.name != "import" ? size_overrides_in(words) : Changes();
+  const std::int64_t job_gpus = number_set(sets, "num_gpus", gpus);
+  // With --nodes, or in a larger job, the count in a name such as "4x3090" means GPUs per node.
+  const auto node_size = [&](std::int64_t count) {
+    return count <= kUsualNodeGpus && (has_nodes || job_gpus > count) ? count : 0;
+  };
+  if (const auto stated = value_set(sets, "topology"))
+    if (const auto [cluster, count] = counted_cluster(*stated, find_library());
+        node_size(count) > 0)
+      typed.add("--gpus-per-node", count);
   std::string* const name = typed.cluster();
   if (name == nullptr) return;
   const Library library = find_library();
@@ -112,12 +134,10 @@ void spell_out_cluster(std::vector<std::string>& words, const Command& command) 
     // plan.
     const bool shows_one = command.name == "topology" && gpus <= 1 && !has_changes && !has_nodes;
     *name = shows_one ? machine_for(*name, 1, library) : cluster_with_room(*name, gpus, library);
-  } else if (!has_gpus && !has_nodes) {
+  } else if (!has_gpus && !has_nodes && node_size(count) == 0) {
     *name = cluster;
     typed.add("--gpus", count);
   } else {
-    // With --nodes, or with a larger --gpus, the count in a name such as "4x3090" means GPUs per
-    // node.
     const std::string server = machine_for(*name, std::max<std::int64_t>(count, 2), library);
     *name = server == *name ? cluster : server;
     if (count > kUsualNodeGpus && gpus != count)
@@ -125,7 +145,7 @@ void spell_out_cluster(std::vector<std::string>& words, const Command& command) 
           warning_note("ignored_option",
                        "the count in the cluster's name has no effect beside --gpus or --nodes",
                        {{"option", "--topology"}}));
-    per_node = count <= kUsualNodeGpus && (has_nodes || gpus > count) ? count : 0;
+    per_node = node_size(count);
   }
   if (per_node > 0) typed.add("--gpus-per-node", per_node);
 }

@@ -23,14 +23,15 @@ namespace {
 
 bool is_plan_change(const std::string& change) { return Override(change).is_inside("plan"); }
 
-/// Warns if `sets` describe failures or checkpoints, but `job` has no run in which they could
-/// count.
-void warn_of_unused_failures(const Changes& sets, const ScenarioSource& job, std::int64_t num_gpus,
+/// Warns if `given` describe failures, checkpoints or delays, but `job` has no run in which they
+/// could count.
+void warn_of_unused_failures(const Changes& given, const ScenarioSource& job, std::int64_t num_gpus,
                              const Library& library) {
   const auto is_of_failures = [](const std::string& change) {
-    return is_listed(Override(change).path, "run.failures run.restart run.checkpoint_*");
+    return is_listed(Override(change).path,
+                     "run.failures run.restart run.checkpoint_* run.allowance");
   };
-  if (std::ranges::none_of(sets, is_of_failures)) return;
+  if (std::ranges::none_of(given, is_of_failures)) return;
   try {
     if (job.is_rl(library) || job.load_open(library, num_gpus).scenario.run.has_length()) return;
   } catch (const Error&) {
@@ -38,7 +39,7 @@ void warn_of_unused_failures(const Changes& sets, const ScenarioSource& job, std
   }
   print_note(warning_note(
       "ignored_option",
-      "failures and checkpoints have no effect on one step; add --tokens or --samples"));
+      "failures, checkpoints and delays have no effect on one step; add --tokens or --samples"));
 }
 
 /// Returns the problem with which the scenario's reader rejects a key of the path of `change`.
@@ -300,8 +301,7 @@ bool ScenarioArguments::changes_cluster() const {
                      "topology prices placement device_profile network_profile");
   };
   return !question_.measured.empty() || !cluster_.network.empty() || cluster_.gpus_per_node > 0 ||
-         std::ranges::any_of(changes_of_flags(), is_of_cluster) ||
-         std::ranges::any_of(question_.sets, is_of_cluster);
+         std::ranges::any_of(flags_and_sets(), is_of_cluster);
 }
 
 bool ScenarioArguments::leaves_open(const std::string& path) const {
@@ -348,11 +348,16 @@ Changes ScenarioArguments::changes_of_flags() const {
   return all;
 }
 
+Changes ScenarioArguments::flags_and_sets() const {
+  Changes all = changes_of_flags();
+  all.insert(all.end(), question_.sets.begin(), question_.sets.end());
+  return all;
+}
+
 std::string ScenarioArguments::topology_for(const std::string& flag, const Library& library) const {
   if (leaves_open("topology"))
     throw Error(ErrorKind::kUsage, flag + " needs one cluster; add --topology");
-  Changes changes = changes_of_flags();
-  changes.insert(changes.end(), question_.sets.begin(), question_.sets.end());
+  Changes changes = flags_and_sets();
   std::erase_if(changes, std::not_fn(overrides_within("topology")));
   return topology_argument({name().empty() ? "{}" : name(), changes}, library);
 }
@@ -364,9 +369,8 @@ std::int64_t ScenarioArguments::gpus_of_nodes(const Library& library) const {
 
 std::int64_t ScenarioArguments::stated_gpus(const Library& library) const {
   if (cluster_.nodes > 0) return gpus_of_nodes(library);
-  for (const Changes& changes : {question_.sets, changes_of_flags()})
-    if (const auto text = value_set(changes, "num_gpus"))
-      return number_of<std::int64_t>(*text).value_or(0);
+  if (const auto text = value_set(flags_and_sets(), "num_gpus"))
+    return number_of<std::int64_t>(*text).value_or(0);
   if (name().empty()) return 0;
   const auto gpus =
       open_own_or_named(name(), library, &Library::scenario_file).root().member("num_gpus");
@@ -393,7 +397,10 @@ bool ScenarioArguments::has_flags() const {
 }
 
 ScenarioSource ScenarioArguments::stated_source(const Library& library) const {
-  if (has_flags() || name().empty()) return with_tokens(workload(library), tokens_).source();
+  // Only resolve() reads a model's size or Hub name, a data set, and the sides of an image.
+  if (has_flags() || name().empty() ||
+      overrides_any(question_.sets, "model training.lengths training.images.pixels"))
+    return with_tokens(workload(library), tokens_).source();
   ScenarioSource source = changed_source(name(), library, question_.sets);
   if (!is_quiet_) warn_of_unknown_removals(question_.sets, source, library);
   return source;
@@ -402,12 +409,12 @@ ScenarioSource ScenarioArguments::stated_source(const Library& library) const {
 ScenarioSource ScenarioArguments::source(const Library& library, std::int64_t num_gpus) const {
   const VariedNetwork cluster = changes_of_cluster(library, num_gpus);
   ScenarioSource source = resolved(library, num_gpus, cluster.changes);
-  if (!is_quiet_)
-    for (const Note& note : cluster.notes)
-      assume_and_print(source, note.code, note.text, note.fields);
-  if (!is_quiet_) warn_of_unknown_removals(question_.sets, source, library);
-  if (!is_quiet_ && !tokens_) warn_of_unused_failures(question_.sets, source, num_gpus, library);
-  if (!batch_size_.empty() && !is_quiet_)
+  if (is_quiet_) return source;
+  for (const Note& note : cluster.notes)
+    assume_and_print(source, note.code, note.text, note.fields);
+  warn_of_unknown_removals(question_.sets, source, library);
+  if (!tokens_) warn_of_unused_failures(flags_and_sets(), source, num_gpus, library);
+  if (!batch_size_.empty())
     assume_and_print(source, "batch_size_meaning",
                      std::string("taking --batch-size as ") + (is_fine_tuning(changes_of_flags())
                                                                    ? "--mbs, the batch of one GPU"
@@ -439,9 +446,7 @@ ScenarioSource ScenarioArguments::resolved(const Library& library, std::int64_t 
 }
 
 WorkloadKind ScenarioArguments::kind(const Library& library) const {
-  Changes given = changes_of_flags();
-  given.insert(given.end(), question_.sets.begin(), question_.sets.end());
-  return kind_of(question_.scenario, given, library);
+  return kind_of(question_.scenario, flags_and_sets(), library);
 }
 
 ScenarioSource resolve_and_print_notes(Question question, const Library& library, bool is_quiet) {

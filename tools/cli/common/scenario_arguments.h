@@ -155,6 +155,7 @@ class ScenarioArguments {
   void declare_flags(const char* group, Options& options);
   void declare_accumulation(Options& options);
   Changes changes_of_flags() const;
+  Changes flags_and_sets() const;
   /// Returns the scenario overrides for --gpus-per-node, --network and --nodes, which depend on the
   /// topology.
   VariedNetwork changes_of_cluster(const Library& library, std::int64_t num_gpus) const;

@@ -81,7 +81,9 @@ std::int64_t typed_gpu_count(const std::vector<std::string>& words) {
   const ClusterArguments cluster{count("--nodes --nnodes --num-nodes"), count("--gpus-per-node"),
                                  ""};
   const std::string topology = word_after(words, "--topology --cluster");
-  if (cluster.nodes <= 0 || topology.empty()) return count("--gpus");
+  const bool has_other_nodes = has_listed_word(
+      words, "topology=* --set=topology=* *topology.node=* *topology.node.gpus=* *node_groups*");
+  if (cluster.nodes <= 0 || topology.empty() || has_other_nodes) return count("--gpus");
   return cluster.gpus_of_nodes(topology, find_library());
 }
 
