@@ -252,6 +252,21 @@ class QuestionsWithoutAScenario(unittest.TestCase):
         with self.assertRaisesRegex(stepcast.StepcastError, "--report needs a value"):
             stepcast.predict(**self.JOB, report=True, tp=4)
 
+    def test_flags_that_the_help_omits_are_keywords_too(self) -> None:
+        job = dict(self.JOB, gpus=2, mbs=1, tokens="1B")
+        # Three failures a day on 2 GPUs are 12 on 8 GPUs.
+        self.assertEqual(stepcast.predict(**job, mtbf="8h", checkpoint_interval="30min").run,
+                         stepcast.predict(**job, set=["run.failures=12", "run.checkpoint_interval=30min"]).run)
+
+    def test_a_float_with_three_decimals_is_not_ambiguous(self) -> None:
+        job = dict(self.JOB, gpus=1, mbs=1)
+        self.assertEqual(stepcast.predict(**job, mean_length=212.345), stepcast.predict(**job, mean_length="212.3450"))
+
+    def test_a_keyword_without_effect_warns(self) -> None:
+        with self.assertWarnsRegex(stepcast.StepcastWarning, "no effect on one step"):
+            stepcast.predict("live-tiny-1", set="run.failures=3")
+        self.assertIn("10 Gb/s", stepcast.collective("4090", nodes=2, max="8").assumed)
+
     def test_an_unknown_keyword_is_named(self) -> None:
         with self.assertRaisesRegex(stepcast.StepcastError, "colour"):
             stepcast.predict(**self.JOB, colour=1)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 from collections.abc import Iterable, Mapping
 from typing import Any
 
@@ -56,6 +57,13 @@ def _beside(value: Any, folder: str) -> Any:
     return value
 
 
+def _text_of(value: Any) -> str:
+    # The program rejects a point before exactly three digits, which may separate thousands in a typed number.
+    if isinstance(value, float) and re.fullmatch(r"\d+\.\d{3}", str(value)):
+        return f"{value}0"
+    return os.fspath(value) if isinstance(value, os.PathLike) else str(value)
+
+
 def _flag_words(keyword: str, value: Any, flags: Mapping[str, str]) -> list[str]:
     flag, opposite = flag_of(keyword), flag_of("no_" + keyword)
     if value is True:
@@ -63,7 +71,7 @@ def _flag_words(keyword: str, value: Any, flags: Mapping[str, str]) -> list[str]
     if value is False or value is None:
         return [opposite] if value is False and opposite in flags else []
     values = value if isinstance(value, Iterable) and not isinstance(value, str) else [value]
-    texts = [os.fspath(one) if isinstance(one, os.PathLike) else str(one) for one in values]
+    texts = [_text_of(one) for one in values]
     return [f"{flag}={text}" for text in (texts if flags[flag] == "VALUE..." else [",".join(texts)]) if text]
 
 

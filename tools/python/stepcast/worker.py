@@ -13,11 +13,11 @@ import sys
 import tempfile
 import threading
 import warnings
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, cast
 
 from stepcast.answers import Answer, Collective, Explanation, Plans, Step, result_of
-from stepcast.flags import request_of, scenario_keys, to_json
+from stepcast.flags import flag_of, request_of, scenario_keys, to_json
 from stepcast.program import BUNDLED_PROGRAM
 
 Scenario = str | os.PathLike[str] | Mapping[str, Any]
@@ -41,19 +41,23 @@ class StepcastError(Exception):
 
 
 class StepcastWarning(UserWarning):
-    """A warning that a result may be unreliable, with the text that the CLI prints. It is also in the result's
-    `warnings`. `code` and `fields` are stable across releases; `code` is empty if the program provides none."""
+    """A warning that a result may be unreliable, with the text that the CLI prints. One about the job is also in the
+    result's `warnings`. `code` and `fields` are stable across releases; `code` is empty if the program provides none.
+    """
 
     code = ""
     fields: Mapping[str, str] = {}
 
 
-def _issue_warnings(answer: Answer) -> None:
-    notes = {note.text: note for note in answer.get("coded_notes", ())}
+def _issue_warnings(answer: Answer, printed: Sequence[Answer]) -> None:
+    """Issues the result's warnings, and those that are only among the notes `printed` on standard error."""
+    codes = {note.code for note in answer.get("coded_notes", ())}
+    others = [note for note in printed if note.kind == "warning" and note.code not in codes]
+    notes = {note.text: note for note in (*others, *answer.get("coded_notes", ()))}
     level, frame = 1, sys._getframe()
     while frame.f_back is not None and frame.f_globals.get("__package__") == __package__:
         level, frame = level + 1, frame.f_back
-    for text in answer.get("warnings", ()):
+    for text in dict.fromkeys([*answer.get("warnings", ()), *(note.text for note in others)]):
         warning = StepcastWarning(text)
         if text in notes:
             warning.code, warning.fields = notes[text].code, notes[text].fields
@@ -182,16 +186,16 @@ class Worker:
                                           if name != "--json"}
         return self._known_flags[command]
 
-    def _run(self, request: Mapping[str, Any]) -> Answer:
+    def _run(self, request: Mapping[str, Any], result: Callable[[Answer], Answer] = result_of) -> Answer:
         response = self._response(request, None)
         if response.message or not response.get("answer", response.output):
             raise _error_of(response)
         if "answer" in response:
             sys.stdout.write(response.output)
-        answer = result_of(json.loads(response.get("answer", response.output), object_hook=Answer))
+        answer = result(json.loads(response.get("answer", response.output), object_hook=Answer))
         answer.assumed = response.get("assumed", "").rstrip()
         answer.assumed_notes = [note for note in response.get("notes", ()) if note.kind == "assumption"]
-        _issue_warnings(answer)
+        _issue_warnings(answer, response.get("notes", ()))
         if response.exit_code != 0:
             failures = [note.text for note in response.get("notes", ()) if note.code == "failed_verdict"]
             raise StepcastError("\n".join(failures) or repr(answer), response.exit_code, answer)
@@ -208,7 +212,19 @@ class Worker:
             except StepcastError as error:
                 if all(problem.code != "missing" for problem in error.problems):
                     raise
-        return self._run(request_of(command, scenario, {**options, **changes}, flags))
+        keywords = {**options, **changes}
+        try:
+            return self._run(request_of(command, scenario, keywords, flags))
+        except StepcastError as error:
+            # A keyword that is no key of a scenario may be a flag that --help-all omits, such as --mtbf.
+            unknown = {problem.get("path") for problem in error.problems if problem.code == "unknown_key"}
+            others = {flag_of(prefix + key): "VALUE" for key in unknown & set(changes) for prefix in ("", "no_")}
+            if not others:
+                raise
+            try:
+                return self._run(request_of(command, scenario, keywords, {**others, **flags}))
+            except StepcastError as second:
+                raise (error if str(second).startswith("unknown option") else second) from None
 
     def predict(
         self,
@@ -249,7 +265,7 @@ class Worker:
         request = request_of("collective", topology, options, self._flags("collective"))
         if "fields" in request:
             raise StepcastError(f"collective has no option {', '.join(request['fields'])}", 2)
-        return Collective(json.loads(self.ask(request["arguments"]), object_hook=Answer))
+        return cast(Collective, self._run(request, Collective))
 
     def models(self) -> list[str]:
         listed = json.loads(self.ask(["list", "models", "--json"]))
