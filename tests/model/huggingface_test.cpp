@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "sim/base/json_writer.h"
+#include "sim/model/huggingface/quantization.h"
 #include "sim/model/layer_runs.h"
 #include "sim/model/vision_tower.h"
 
@@ -384,6 +385,48 @@ TEST(HuggingFaceConfig, ErrorsOfExpertGroupsNameTheKeyOfTheConfig) {
   Problems problems;
   read_model(parse_json(four_layers("deepseek_v3", R"(, "n_group": 7)"), "a").root(), problems);
   EXPECT_EQ(problems.all().at(0).path, "n_group");
+}
+
+// Transformers 5.17 passes the text model's flag up in LLaVA, but not in Qwen3-VL, whose saved
+// configs have the text model's default, true.
+TEST(HuggingFaceConfig, TheWrapperDecidesWhetherEmbeddingsAreTied) {
+  const auto is_tied = [](const std::string& type) {
+    return read(R"({"tie_word_embeddings": false, "text_config": {"tie_word_embeddings": true},
+        "model_type": ")" +
+                type + "\"}")
+        .tied_embeddings;
+  };
+  EXPECT_FALSE(is_tied("qwen3_vl_moe"));
+  EXPECT_FALSE(is_tied("gemma3"));
+  EXPECT_TRUE(is_tied("llava"));
+}
+
+// Ministral 8B has a window of max_position_embeddings, and is used with longer sequences.
+TEST(HuggingFaceConfig, ListedLayersKeepAWindowThatCoversTheContext) {
+  const std::string sizes = R"(, "sliding_window": 64, "max_position_embeddings": 64)";
+  const std::string types = R"(, "layer_types": ["full_attention", "sliding_attention",
+      "full_attention", "sliding_attention"])";
+  EXPECT_EQ(read(small("ministral", sizes + types)).layer_runs.at(1).window, 64);
+  EXPECT_TRUE(read(small("mistral", sizes)).layer_runs.empty());
+}
+
+TEST(HuggingFaceConfig, TakesTheMtpLayersThatItsWarningAsksFor) {
+  const Model model =
+      read(four_layers("deepseek_v3", R"(, "num_nextn_predict_layers": 1, "mtp_num_layers": 1)"));
+  EXPECT_EQ(model.more_predictions, 1);
+  EXPECT_TRUE(model.warnings.empty());
+}
+
+TEST(HuggingFaceConfig, WarnsOfAFlagThatAnotherSpellingOverrides) {
+  EXPECT_EQ(read(small("llama", R"(, "attention_bias": false, "qkv_bias": true)")).warnings.size(),
+            1U);
+}
+
+TEST(HuggingFaceConfig, FindsTheQuantizationOfANestedTextModel) {
+  const auto document = parse_json(R"({"quantization_config": null,
+      "llm_config": {"quantization_config": {"quant_method": "awq", "bits": 4}}})",
+                                   "config.json");
+  EXPECT_EQ(quantized_checkpoint(document.root()).value().base_weights, "gptq_int4");
 }
 
 }  // namespace

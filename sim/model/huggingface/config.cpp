@@ -77,7 +77,7 @@ constexpr std::string_view kKeysOfKnownFamilies =
     "sliding_windows use_embedding_sharing";
 
 /// Keys that give the number of multi-token prediction modules. Transformers does not build these
-/// modules even if the checkpoint contains them, so they are omitted here too, with a warning.
+/// modules even if the checkpoint contains them, so only stepcast's own mtp_num_layers adds them.
 constexpr std::string_view kMtpKeys =
     "num_nextn_predict_layers mtp_num_hidden_layers num_mtp_modules mtp_num_layers";
 
@@ -104,7 +104,9 @@ std::string HuggingFaceConfig::key(std::string_view name) {
     const auto given = object.member(spelling);
     if (!given || given->is_null()) continue;
     if (first.empty()) first = spelling;
-    if (given->as_integer() == object.member(first)->as_integer()) mark_read(spelling);
+    const JsonValue used = *object.member(first);
+    if (given->as_integer() == used.as_integer() && given->as_boolean() == used.as_boolean())
+      mark_read(spelling);
   }
   if (!first.empty()) return first;
   for (const std::string& spelling : keys)
@@ -184,7 +186,8 @@ void HuggingFaceConfig::name_unread_keys(std::string_view harmless,
                                          std::vector<Problem>& warnings) const {
   const JsonValue& object = fields_.value();
   for (const std::string& key : split_at(kMtpKeys, " "))
-    if (const auto count = object.member(key); count && count->as_integer().value_or(0) > 0)
+    if (const auto count = object.member(key);
+        count && count->as_integer().value_or(0) > 0 && !object.member("mtp_num_layers"))
       warnings.push_back({.path = count->path(),
                           .message = "= " + count->excerpt() +
                                      " is left out, since Transformers builds no multi-token "

@@ -25,7 +25,7 @@ class HuggingFaceConfig {
 
   /// Returns the key that the file uses for the setting `name`. If the file omits the setting,
   /// returns its standard key. Marks the alternative keys as read, except for those that give
-  /// another number, which are thus reported.
+  /// another number or boolean, which are thus reported.
   std::string key(std::string_view name);
   /// Returns the file's value for `name`, or nullopt if it is omitted or null.
   std::optional<JsonValue> value(std::string_view name);

@@ -32,6 +32,11 @@ constexpr std::string_view kSettingsOfRows =
     "position_embedding_type=\"rope*\" position_embedding_type=\"absolute\" mlp_type=\"default\" "
     "norm_type=\"layer_norm\" qk_norm_type=\"per_layer\" use_qk_norm=false *_bias=false";
 
+/// Multimodal families whose top-level tie_word_embeddings overrides that of their text model.
+constexpr std::string_view kTiedByTopLevel =
+    "qwen3_vl* qwen3_5* gemma3 gemma4 paligemma mistral3 kimi_k25 llava_next glm46v internvl "
+    "idefics3 smolvlm";
+
 /// Returns the model's name: the checkpoint name in `_name_or_path`, or else one derived from the
 /// file's path.
 std::string name_of_model(const JsonValue& whole, const std::string& model_type) {
@@ -309,6 +314,8 @@ Model read_huggingface_model(const JsonValue& whole, Fields& fields, Problems& p
   } else if (!read_huggingface_hybrid(fields, type, model)) {
     read_as_relative(fields, type, problems, model);
   }
+  if (HuggingFaceConfig(fields, "").value("mtp_num_layers"))
+    model.more_predictions = fields.integer("mtp_num_layers", {.min = 0, .max = 100});
   // A truncated model may end before its first MoE layer.
   if (model.experts.dense_layers + model.experts.every > model.num_layers) model.experts = {};
   if (model.experts.are_used()) check_experts(fields, model);
@@ -322,7 +329,8 @@ Model read_huggingface_model(const JsonValue& whole, Fields& fields, Problems& p
          .code = "model_key_not_modeled"});
   if (is_nested && top.value("tie_word_embeddings"))
     model.tied_embeddings = outer.boolean("tie_word_embeddings") ||
-                            (model.tied_embeddings && fields.has("tie_word_embeddings"));
+                            (model.tied_embeddings && fields.has("tie_word_embeddings") &&
+                             !is_listed(top.text("model_type"), kTiedByTopLevel));
   model.name = name_of_model(whole, type);
   model.modules = split_at(modules_of_family(type), " ");
   if (is_nested) name_further_models(outer, fields.value().path(), model);

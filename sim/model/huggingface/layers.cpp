@@ -150,13 +150,14 @@ class LayerReader {
       model_.position_embedding = PositionEmbedding::kNone;
   }
 
-  /// Returns the sliding window in tokens, or 0 if it is disabled or covers the model's entire
-  /// context.
+  /// Returns the sliding window in tokens, or 0 if it is disabled. A window that covers the model's
+  /// entire context counts as disabled, unless layer_types says which layers have it.
   std::int64_t window() {
     if (!family_.has(Family::kWindow)) return 0;
     const std::int64_t tokens = config_.count("sliding_window");
     if (!config_.flag("use_sliding_window", true)) return 0;
-    return tokens < config_.count("positions", tokens + 1) ? tokens : 0;
+    const bool covers_context = tokens >= config_.count("positions", tokens + 1);
+    return covers_context && !config_.value("layer_types") ? 0 : tokens;
   }
 
   /// Returns N if every Nth layer uses full attention, or 0 if there is no such pattern. EXAONE

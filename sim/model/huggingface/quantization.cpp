@@ -1,6 +1,7 @@
 #include "sim/model/huggingface/quantization.h"
 
 #include "sim/base/words.h"
+#include "sim/model/huggingface/huggingface.h"
 
 namespace stepcast {
 namespace {
@@ -37,8 +38,7 @@ bool has_fp8_weights(const JsonValue& config) {
 
 std::optional<QuantizedCheckpoint> quantized_checkpoint(const JsonValue& model_file) {
   auto found = model_file.member("quantization_config");
-  if (const auto text = model_file.member("text_config"); text && !found)
-    found = text->member("quantization_config");
+  if (!found || found->is_null()) found = text_part(model_file).member("quantization_config");
   if (!found || !found->is_object() || found->keys().empty()) return std::nullopt;
   const JsonValue& config = *found;
   // Treat bitsandbytes' FP4 format as NF4. The two differ only in their lookup table of 16 values.
