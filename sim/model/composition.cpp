@@ -303,6 +303,10 @@ class CompositionReader {
       composition_.timing_only = "there is no data that pairs text with " + notes.samples;
     if (notes.has_seq_len) separate_fixed_tokens(notes, whole);
     composition_.layers = std::move(notes.layers);
+    for (const LayerType& layer : composition_.layers)
+      for (const Problem& warning : layer.model.warnings)
+        if (std::ranges::count(model_.warnings, warning.path, &Problem::path) == 0)
+          model_.warnings.push_back(warning);
     if (composition_.tasks.empty() && losses() == 1) composition_.head = notes.head;
     composition_.image_tokens = notes.image_tokens;
     settle_context(built);

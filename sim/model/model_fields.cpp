@@ -62,7 +62,23 @@ constexpr FieldRow<LayerRun> kLayerRunFields[] = {
                               "earlier layer chose, or attends to all compressed keys"),
 };
 
-LayerRun read_run(const JsonValue& value, const Model& model, Problems& problems) {
+/// Warns of the sizes of `run`, which was read from `value`, that none of its blocks has.
+void name_unused_sizes(const JsonValue& value, const LayerRun& run, Model& model) {
+  const Experts& experts = model.experts;
+  const bool is_moe =
+      experts.are_used() && run.experts && experts.dense_layers == 0 && experts.every == 1;
+  const auto warn = [&](const std::string& message) {
+    model.warnings.push_back(
+        {.path = value.path(), .message = message, .code = "model_key_not_modeled"});
+  };
+  if (is_moe && run.mlp && run.ffn_hidden_size != model.ffn_hidden_size)
+    warn("is an MoE layer, so its ffn_hidden_size has no effect; experts have moe_ffn_hidden_size");
+  if (is_recurrent(run.mixer) && (run.num_heads != model.num_heads || run.head_dim > 0 ||
+                                  run.num_kv_heads != model.num_kv_heads || run.keys_as_values))
+    warn("has no attention, so its heads have no effect; set the mixer's sizes in the model");
+}
+
+LayerRun read_run(const JsonValue& value, Model& model, Problems& problems) {
   Fields fields(value, problems);
   LayerRun run = plain_layer(model);
   read_fields(layer_run_fields(), fields, problems, run);
@@ -102,6 +118,7 @@ LayerRun read_run(const JsonValue& value, const Model& model, Problems& problems
   if (run.window > 0 && run.chunk > 0)
     fields.reject("sliding_window", "contradicts attention_chunk_size; give one of them");
   fields.finish();
+  name_unused_sizes(value, run, model);
   return run;
 }
 

@@ -7,18 +7,6 @@
 #include "sim/model/parts.h"
 
 namespace stepcast {
-namespace {
-
-/// Returns the input of one of two branches that read `input`. Tensor-parallel ranks reduce each
-/// branch's input gradient in place, so the branch then needs a tensor of its own.
-TensorId branch_input(GraphBuilder& graph, TensorId input) {
-  if (graph.shape().tp == 1) return input;
-  const Layout all = Layout::dense(graph.shape().local_tokens(), graph.model().hidden_size);
-  return add_pieces(graph, "attention.input", all.elements(),
-                    {{.from = input, .at = all, .to = all}});
-}
-
-}  // namespace
 
 std::int64_t OperatorGraph::parameters(WeightHome home) const {
   std::int64_t sum = 0;
@@ -42,27 +30,26 @@ TensorId add_layer(GraphBuilder& graph, TensorId stream, const LayerForm& form) 
   const Model& model = graph.model();
   const LayerRun& run = graph.run();
   TensorId shared_input = kNoTensor;  // of both halves of a parallel block
-  if (is_recurrent(run.mixer)) {
-    const Branch branch = begin_branch(graph, "mixer", stream);
-    const TensorId input = add_norm(graph, "mixer.norm", branch.input);
+  if (run.used_mixer() != Mixer::kNone) {
+    const bool recurrent = is_recurrent(run.mixer);
+    const std::string name = recurrent ? "mixer" : "attention";
+    const Branch branch = begin_branch(graph, name, stream);
+    TensorId input = add_norm(graph, name + ".norm", branch.input, recurrent ? 1 : 3);
     const std::size_t first = graph.num_operators();
     graph.set_submodule(first - 1, Submodule::kAttentionNorm);
-    TensorId mixed = add_recurrent_mixer(graph, input);
-    if (model.post_norms) mixed = add_norm(graph, "mixer.post_norm", mixed);
+    if (model.parallel_block) shared_input = input;
+    // Tensor-parallel ranks reduce each branch's input gradient in place, so one of the two
+    // branches of a parallel block needs a separate tensor.
+    if (model.parallel_block && graph.shape().tp > 1)
+      input = add_copy(graph, name + ".input", input,
+                       Layout::dense(graph.shape().local_tokens(), model.hidden_size));
+    TensorId mixed = recurrent            ? add_recurrent_mixer(graph, input)
+                     : form.relative      ? add_relative_attention(graph, input, *form.relative)
+                     : form.unbiased_keys ? add_attention_apart(graph, input)
+                                          : add_attention(graph, input);
+    if (model.post_norms) mixed = add_norm(graph, name + ".post_norm", mixed);
     graph.set_roles(first, OperatorRole::kOther);
-    stream = end_branch(graph, "mixer", branch, mixed);
-  } else if (run.used_mixer() == Mixer::kAttention) {
-    const Branch branch = begin_branch(graph, "attention", stream);
-    TensorId input = add_norm(graph, "attention.norm", branch.input, 3);
-    const std::size_t first = graph.num_operators();
-    graph.set_submodule(first - 1, Submodule::kAttentionNorm);
-    if (model.parallel_block) shared_input = std::exchange(input, branch_input(graph, input));
-    TensorId attention = form.relative        ? add_relative_attention(graph, input, *form.relative)
-                         : form.unbiased_keys ? add_attention_apart(graph, input)
-                                              : add_attention(graph, input);
-    if (model.post_norms) attention = add_norm(graph, "attention.post_norm", attention);
-    graph.set_roles(first, OperatorRole::kOther);
-    stream = end_branch(graph, "attention", branch, attention);
+    stream = end_branch(graph, name, branch, mixed);
   }
   if (form.asks.tensor != kNoTensor) {
     const TensorId input = add_norm(graph, "cross_attention.norm", stream);

@@ -201,6 +201,26 @@ TEST(LayerOptions, AreRejectedWhereNoOperatorImplementsThem) {
     EXPECT_NE(hybrid_error(config).find(text), std::string::npos) << hybrid_error(config);
 }
 
+// The MLP loses its layer norm: 128 weights and 128 biases.
+TEST(LayerOptions, ARecurrentMixerSharesItsNormInAParallelBlock) {
+  const std::string mixer = R"("linear_num_key_heads": 2, "layers": [{"mixer": "gated_deltanet"}])";
+  EXPECT_EQ(hybrid_parameters(small_decoder_with(mixer + R"(, "parallel_block": true)")),
+            hybrid_parameters(small_decoder_with(mixer)) - 256);
+}
+
+TEST(LayerOptions, GetAWarningIfTheLayerHasNoSuchSize) {
+  const std::string moe = R"("num_experts": 4, "num_experts_per_tok": 2, )";
+  for (const auto& [config, count] : std::initializer_list<std::pair<std::string, unsigned>>{
+           {small_decoder_with(moe + R"("layers": [{"ffn_hidden_size": 64}])"), 1},
+           {small_parts_with("", moe + R"("layers": [{"ffn_hidden_size": 64}],)"), 1},
+           {small_decoder_with(moe + R"("layers": [{"ffn_hidden_size": 64, "experts": false}])"),
+            0},
+           {small_decoder_with(R"("mamba_num_heads": 8,
+               "layers": [{"mixer": "mamba2", "head_dim": 16}])"),
+            1}})
+    EXPECT_EQ(hybrid_from(parse_json(config, "m.json")).warnings.size(), count) << config;
+}
+
 TEST(LayerOptions, AddEachBiasOnce) {
   const std::string mtp = R"("mtp_num_layers": 2)";
   EXPECT_EQ(hybrid_parameters(small_decoder_with(mtp + R"(, "logits_bias": true)")),
