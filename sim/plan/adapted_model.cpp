@@ -92,6 +92,10 @@ constexpr AdapterTarget kAdapterTargets[] = {
     {"c_fc", ProjectionKind::kUp},
     {"gate_up_proj", ProjectionKind::kGateUp},
     // These names match only where Model::modules or Projection::modules lists them.
+    {"query", ProjectionKind::kQkv, 0, kListedOnly},
+    {"key", ProjectionKind::kQkv, 1, kListedOnly},
+    {"value", ProjectionKind::kQkv, 2, kListedOnly},
+    {"wg", ProjectionKind::kRouter, kAllSections, kListedOnly},
     {"W_pack", ProjectionKind::kQkv, kAllSections, kListedOnly},
     {"Wqkv", ProjectionKind::kQkv, kAllSections, kListedOnly},
     {"wqkv", ProjectionKind::kQkv, kAllSections, kListedOnly},
@@ -372,7 +376,8 @@ std::vector<LinearModule> adapted_modules(const Adapters& adapters, const Operat
 std::vector<LinearModule> quantized_modules(const Adapters& adapters, const OperatorGraph& graph,
                                             const Operator& op) {
   if (adapters.base_weights == BaseWeights::kUnquantized ||
-      op.projection.kind == ProjectionKind::kSharedGate)
+      op.projection.kind == ProjectionKind::kSharedGate ||
+      op.projection.kind == ProjectionKind::kRouter)
     return {};
   // If `on_experts` is false, routed experts are not linear modules (as in Transformers 5), so
   // bitsandbytes does not quantize them. In a GPTQ checkpoint they are quantized regardless.
@@ -453,9 +458,13 @@ double checkpoint_bytes(const Model& model, const Plan& plan, const Training& tr
   formats.master_remainders |= implies_master_remainders(plan, training, traits);
   const std::int64_t weight =
       fp32_adapters ? 4 : std::max<std::int64_t>(size_of(training.precision), 2);
-  const std::int64_t state = find_optimizer(training.optimizer)
-                                 .state_bytes_per_parameter(weight < 4 ? formats.master_bytes() : 0,
-                                                            formats.has_half_moments());
+  const Optimizer& optimizer = find_optimizer(training.optimizer);
+  std::int64_t state = optimizer.state_bytes_per_parameter(weight < 4 ? formats.master_bytes() : 0,
+                                                           formats.has_half_moments());
+  // Adafactor's sums, the scales of 8-bit moments and the second moment of the few weights that
+  // Muon leaves to Adam are omitted.
+  if (optimizer.update == KernelKind::kAdam8Bit) state += 2;
+  if (optimizer.update == KernelKind::kMomentum) state += formats.has_half_moments() ? 2 : 4;
   const std::int64_t trained = trainable_parameters(model, training);
   const std::int64_t saved = training.adapters ? trained : count_parameters(model).total;
   return static_cast<double>(saved) * static_cast<double>(weight) +

@@ -293,6 +293,17 @@ TEST(OptionBuffers, WithoutLossParallelEachRankHasAllLogits) {
   EXPECT_GE(saved_bytes(gathered) - saved_bytes(sharded), kTokens * kVocabulary);
 }
 
+// Adam has two moments of 4 bytes, and Muon one. 8-bit Adam has two of 1 byte, and a remainder.
+TEST(OptionBuffers, ACheckpointHasTheMomentsOfEveryOptimizer) {
+  const auto per_weight = [](const std::string& optimizer) {
+    const JobCase input{.training = R"("optimizer": ")" + optimizer + "\""};
+    return workload_facts(input.scenario()).checkpoint_bytes / kWeights;
+  };
+  EXPECT_EQ(per_weight("adam"), 2 + 4 + 8);
+  EXPECT_EQ(per_weight("muon"), 2 + 4 + 4);
+  EXPECT_EQ(per_weight("adam_8bit"), 2 + 2 + 2);
+}
+
 // Both moments and a remainder have 2 bytes each. With current scaling, the precision-aware
 // optimizer has a master copy of 4 bytes (OptimizerConfig.__post_init__).
 TEST(OptionBuffers, HalfMomentsImplyRemaindersWhereMegatronHasThem) {

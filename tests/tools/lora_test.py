@@ -102,6 +102,14 @@ class Lora(unittest.TestCase):
                 training = {"adapters": {"rank": 16, **({"targets": targets} if targets else {})},
                             "images": {"count": int(vision is not None)}}
                 self.assertEqual(self.predict({"model_type": family, **sizes}, training)["trainable_parameters"], count)
+        # BERT has its own names, and Hunyuan's router is a linear module with an output for each of 8 experts.
+        others: list[tuple[Json, list[str], int]] = [
+            ({"model_type": "bert"}, ["query", "value"], 2 * 2 * 16 * (256 + 256)),
+            ({"model_type": "hunyuan_v1_moe", "num_experts": 8}, ["all_linear"],
+             2 * 16 * (4 * (256 + 256) + 3 * (256 + 1024) + 256 + 8))]
+        for config, targets, count in others:
+            report = self.predict({**config, **text}, {"adapters": {"rank": 16, "targets": targets, "on_experts": False}})
+            self.assertEqual(report["trainable_parameters"], count)
         # torchtune's Phi has separate projections.
         report = self.predict({"model_type": "phi3", **text}, {"adapters": {"rank": 16, "targets": ["k_proj"]}},
                               stack="torchtune")

@@ -188,6 +188,8 @@ std::string_view modules_of_family(std::string_view model_type) {
       {"gpt2 gpt_bigcode", "c_attn c_proj c_fc"},
       {"starcoder2", "o_proj c_fc c_proj"},
       {"opt", "out_proj fc1 fc2"},
+      {"bert", "query key value"},
+      {"hunyuan_v1_moe", "wg"},
       {"internlm2", "wqkv wo w1 w3 w2"},
       {"granitemoeshared granitemoehybrid", "input_linear output_linear"},
       {"qwen3_next", "in_proj_qkvz in_proj_ba"}};
