@@ -22,11 +22,13 @@ FlopsByMask flops_sum(const FlopsByMask& a, const FlopsByMask& b) {
   return {a.full + b.full, a.causal + b.causal};
 }
 
-/// Returns the FLOPs per sequence of the weight gradients of a tied output matrix.
+/// Returns the FLOPs per sequence of the weight gradients of an output matrix that is tied to the
+/// model's first subgraph.
 Flops tied_gradient_flops(const Model& model, std::int64_t seq_len) {
   const ModelParts parts = parts_of(model);
-  const OperatorGraph head =
-      parts.kinds[parts.runs.back().kind]({.seq_len = seq_len, .padded_vocab = model.vocab_size});
+  const LocalShape shape{.seq_len = seq_len, .padded_vocab = model.vocab_size};
+  if (parts.kinds.front()(shape).parameters(WeightHome::kWordEmbedding) == 0) return {};
+  const OperatorGraph head = parts.kinds[parts.runs.back().kind](shape);
   Flops sum;
   for (const Operator& op : head.operators)
     if (op.projection.kind == Projection::Kind::kLogits &&
@@ -55,7 +57,7 @@ FlopsByMask student_flops(const Model& model, const Training& training) {
     sum = flops_sum(sum, flops_times({parts[part].forward, parts[part].causal_forward}, passes));
     behind_trained |= trained;
   }
-  if (training.smaller_weights && training.smaller_weights->frozen_embedding && !frozen.back()) {
+  if (frozen.front() && !frozen.back()) {
     const Flops skipped = tied_gradient_flops(model, training.seq_len);
     sum = {sum.full - skipped, sum.causal - skipped};
   }

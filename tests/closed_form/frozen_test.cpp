@@ -94,5 +94,19 @@ TEST(FrozenLayers, ATiedOutputMatrixIsFrozenWithTheEmbedding) {
   EXPECT_NEAR((all - rest).value() / (4 * 8192), 2.0 * 2048 * 128'256, 1);
 }
 
+// The same holds if the model file freezes the embedding: 2 x 64 x 1,000 FLOPs per token.
+TEST(FrozenLayers, ATiedOutputMatrixIsFrozenWithTheEmbeddingPart) {
+  const auto flops = [](const std::string& frozen) {
+    const std::string text = R"({"name": "m", "parts": {"words": {"frozen": )" + frozen + R"(,
+        "kind": "embedding", "vocab_size": 1000, "hidden_size": 64}, "layers": {"from": "words",
+        "kind": "transformer", "num_layers": 1, "hidden_size": 64, "num_heads": 4},
+        "head": {"kind": "lm_head", "from": "layers"}}})";
+    Problems problems;
+    return step_flops(read_model(parse_json(text, "m.json").root(), problems),
+                      fine_tuning("").training);
+  };
+  EXPECT_NEAR((flops("false") - flops("true")).value() / (4 * 8192), 2.0 * 64 * 1000, 1);
+}
+
 }  // namespace
 }  // namespace stepcast
