@@ -279,7 +279,8 @@ void look_at_framework(const Scenario& scenario, std::vector<Problem>& warnings)
 
 void append(std::vector<Problem>& warnings, std::vector<Problem> more, const std::string& path) {
   for (Problem& warning : more) {
-    warning.path = path + "." + warning.path;
+    // The path of a value in an inlined file already begins at the scenario.
+    if (!warning.path.starts_with(path + ".")) warning.path = path + "." + warning.path;
     warnings.push_back(std::move(warning));
   }
 }
