@@ -461,8 +461,6 @@ constexpr FieldRow<Model> kModelFields[] = {
         .by_default("all identical"),
 };
 
-std::string in_words(std::int64_t number) { return std::to_string(number); }
-
 /// Returns the divisors of `number` as text, such as "1, 2, 3, 4, 6, 12".
 std::string all_divisors_text(std::int64_t number) {
   std::string text;
@@ -476,17 +474,18 @@ void check_groups(Fields& fields, const Experts& e) {
   const std::string groups = is_config ? "n_group" : "moe_router_num_groups";
   const std::string chosen = is_config ? "topk_group" : "moe_router_group_topk";
   if (e.count % e.groups != 0)
-    return fields.reject(
-        groups, "= " + in_words(e.groups) + " must divide num_experts = " + in_words(e.count));
+    return fields.reject(groups, "= " + std::to_string(e.groups) +
+                                     " must divide num_experts = " + std::to_string(e.count));
   if (e.groups_per_token > e.groups)
-    return fields.reject(chosen, "= " + in_words(e.groups_per_token) + " must be at most " +
-                                     groups + " = " + in_words(e.groups));
+    return fields.reject(chosen, "= " + std::to_string(e.groups_per_token) + " must be at most " +
+                                     groups + " = " + std::to_string(e.groups));
   const std::int64_t within_reach = e.count / e.groups * e.groups_per_token;
   if (e.per_token > within_reach)
     fields.reject("num_experts_per_tok",
-                  "= " + in_words(e.per_token) + " must be at most the " + in_words(within_reach) +
+                  "= " + std::to_string(e.per_token) + " must be at most the " +
+                      std::to_string(within_reach) +
                       " experts of the groups that a token may have (" + chosen + " = " +
-                      in_words(e.groups_per_token) + " of " + in_words(e.groups) + ")");
+                      std::to_string(e.groups_per_token) + " of " + std::to_string(e.groups) + ")");
 }
 
 void check_latent(Fields& fields, const Model& model) {
@@ -526,7 +525,7 @@ void check_experts(Fields& fields, const Model& model) {
   check_groups(fields, e);
   if (e.dense_layers + e.every > model.num_layers)
     fields.reject(e.every > 1 ? "interleave_moe_layer_step" : "first_k_dense_replace",
-                  "leaves none of num_layers = " + in_words(model.num_layers) +
+                  "leaves none of num_layers = " + std::to_string(model.num_layers) +
                       " layers with experts; lower it, or set num_experts to 0");
   if (e.shared_gate && e.shared_ffn_hidden_size == 0)
     fields.reject("moe_shared_expert_gate",

@@ -33,53 +33,37 @@ void check_head(Fields& fields, const Model& model) {
                   "= true requires a bidirectional model; set causal to false, or leave it out");
 }
 
-/// A model file of ours.
-Model read_own_model(Fields& fields, Problems& problems) {
-  Model model;
-  read_model_fields(model_fields(), fields, problems, model);
-  fields.finish();
-  return model;
-}
-
-/// A model that lists its parts.
-Model read_composed_model(Fields& fields, Problems& problems) {
-  Model model;
-  model.name = fields.text("name");
-  fields.text("source", "");
-  if (const auto parts = fields.required_child("parts"))
-    read_composition(*parts, fields, model, problems);
-  fields.finish();
-  return model;
-}
-
-void check_size(Fields& fields, const Model& model) {
-  try {
-    count_parameters(model);
-  } catch (const Error& error) {
-    fields.reject("", error.what());
-  }
-}
-
 }  // namespace
 
 Model read_model(JsonValue value, Problems& problems) {
   const std::size_t problems_before = problems.all().size();
-  if (value.member("parts")) {
-    Fields fields(std::move(value), problems);
-    Model model = read_composed_model(fields, problems);
-    if (problems.all().size() == problems_before) check_size(fields, model);
-    return model;
+  const auto is_valid = [&] { return problems.all().size() == problems_before; };
+  const bool is_composed = value.member("parts").has_value();
+  const bool is_config = !is_composed && is_huggingface_config(value);
+  Fields fields(is_config ? text_part(value) : value, problems);
+  Model model;
+  if (is_config) {
+    model = read_huggingface_model(value, fields, problems);
+  } else if (is_composed) {
+    model.name = fields.text("name");
+    fields.text("source", "");
+    if (const auto parts = fields.required_child("parts"))
+      read_composition(*parts, fields, model, problems);
+  } else {
+    read_model_fields(model_fields(), fields, problems, model);
   }
-  const bool is_ours = !is_huggingface_config(value);
-  Fields fields(is_ours ? value : text_part(value), problems);
-  const Model model =
-      is_ours ? read_own_model(fields, problems) : read_huggingface_model(value, fields, problems);
+  if (!is_config) fields.finish();
   // Comparing values that were not understood would only add noise.
-  if (problems.all().size() > problems_before) return model;
-  check_layer_fields(fields, model);
-  check_positions(fields, model);
-  check_head(fields, model);
-  if (problems.all().size() == problems_before) check_size(fields, model);
+  if (is_valid() && !is_composed) {
+    check_layer_fields(fields, model);
+    check_positions(fields, model);
+    check_head(fields, model);
+  }
+  try {
+    if (is_valid()) count_parameters(model);
+  } catch (const Error& error) {
+    fields.reject("", error.what());
+  }
   return model;
 }
 

@@ -17,13 +17,6 @@ std::vector<std::uint32_t> ModelParts::in_order() const {
 
 namespace {
 
-/// Returns the model's run-length encoded layer list, before dense and MoE layers are
-/// distinguished.
-std::vector<LayerRun> listed_runs(const Model& model) {
-  if (model.layer_runs.empty()) return {{.count = model.num_layers}};
-  return model.layer_runs;
-}
-
 struct LayerOrder {
   std::vector<LayerKind> kinds;
   std::vector<ModelParts::Run> runs;  ///< in layer order; Run::kind indexes `kinds`
@@ -32,7 +25,9 @@ struct LayerOrder {
 /// Returns the distinct layer configurations and their order. Identical layers share one
 /// configuration even if they are not adjacent. Only the first `num_layers` layers count.
 LayerOrder order_of(const Model& model, std::int64_t num_layers) {
-  const std::vector<LayerRun> listed = listed_runs(model);
+  const std::vector<LayerRun> listed = model.layer_runs.empty()
+                                           ? std::vector{LayerRun{.count = model.num_layers}}
+                                           : model.layer_runs;
   const Experts& experts = model.experts;
   LayerOrder order;
   const auto append = [&](const LayerRun& run, std::int64_t layer, std::int64_t count) {
@@ -133,18 +128,18 @@ std::vector<std::int64_t> layer_costs(const Model& model) {
                    parts.kinds[run.kind]({.seq_len = 1}).parameters(WeightHome::kGraph));
     return {costs.begin() + 1, costs.end() - 1};
   }
-  const std::vector<LayerKind> kinds = layer_kinds(model);
-  for (const std::uint32_t kind : parts_of(model).in_order()) {
-    if (kind == 0 || kind > kinds.size()) continue;  // skip the embedding and the head
-    const LayerKind& run = kinds[kind - 1];
+  const LayerOrder order = order_of(model, model.num_layers);
+  for (const auto [kind, count] : order.runs) {
+    const LayerKind& run = order.kinds[kind];
     const Model layer = as_layer(model, run);
     const bool dense = !layer.experts.are_used();
     const std::int64_t hidden = model.hidden_size;
     const std::int64_t ffn = dense ? layer.ffn_hidden_size
                                    : layer.experts.per_token * layer.experts.ffn_hidden_size +
                                          layer.experts.shared_ffn_hidden_size;
-    costs.push_back((run.used_mixer() != Mixer::kNone ? 4 * hidden * hidden : 0) +
-                    (run.mlp ? 3 * hidden * ffn : 0));
+    costs.insert(costs.end(), static_cast<std::size_t>(count),
+                 (run.used_mixer() != Mixer::kNone ? 4 * hidden * hidden : 0) +
+                     (run.mlp ? 3 * hidden * ffn : 0));
   }
   return costs;
 }

@@ -230,8 +230,7 @@ void read_as_relative(Fields& fields, const std::string& type, Problems& problem
          .fields = {{"model_type", type}, {"read_as", relative}}});
     return;
   }
-  std::string known = known_model_types();
-  for (const std::string_view hybrid : hybrid_model_types()) known += " " + std::string(hybrid);
+  const std::string known = known_model_types() + hybrid_model_types();
   const std::string reason = unknown.empty() ? "; known: " + known
                                              : ", and cannot be read as \"" + relative +
                                                    "\" because these keys are unknown: " + unknown;

@@ -386,9 +386,9 @@ constexpr HybridFamily kHybridFamilies[] = {
 
 }  // namespace
 
-std::vector<std::string_view> hybrid_model_types() {
-  std::vector<std::string_view> types;
-  for (const HybridFamily& family : kHybridFamilies) types.push_back(family.model_type);
+std::string hybrid_model_types() {
+  std::string types;
+  for (const HybridFamily& family : kHybridFamilies) types += " " + std::string(family.model_type);
   return types;
 }
 

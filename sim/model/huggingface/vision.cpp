@@ -284,12 +284,6 @@ class TowerWriter {
          "linear_fc1 linear_fc2", deepstack);
   }
 
-  /// Returns whether the projector skips the encoder's first token. `usual` is the family's
-  /// default.
-  bool drops_class_token(const std::string& usual) {
-    return outer_.text("vision_feature_select_strategy", usual) == "default";
-  }
-
   void llava_with(const std::string& encoder, const std::string& strategy, bool newline) {
     named_encoder(encoder);
     if (outer_.list("vision_feature_layer").size() > 1)
@@ -297,7 +291,7 @@ class TowerWriter {
     add({.widths = {text_, text_},
          .bias = outer_.flag("multimodal_projector_bias", true),
          .learned_token = newline,
-         .drop_class_token = drops_class_token(strategy),
+         .drop_class_token = outer_.text("vision_feature_select_strategy", strategy) == "default",
          .modules = "linear_1 linear_2"});
   }
 
@@ -339,19 +333,15 @@ class TowerWriter {
     if (!last_.empty()) json_.member("from", last_);
     last_ = name;
   }
-  void write_list(const char* key, const std::vector<std::int64_t>& numbers) {
+  template <typename Value = std::int64_t>
+  void write_list(const char* key, const std::vector<Value>& values) {
     json_.key(key);
     json_.begin_array();
-    for (const std::int64_t number : numbers) json_.value(number);
+    for (const Value& value : values) json_.value(value);
     json_.end_array();
   }
-
   void write_modules(std::string_view names) {
-    if (names.empty()) return;
-    json_.key("modules");
-    json_.begin_array();
-    for (const std::string& name : split_at(names, " ")) json_.value(name);
-    json_.end_array();
+    if (!names.empty()) write_list("modules", split_at(names, " "));
   }
 
   void add(const Encoder& encoder) {

@@ -97,11 +97,9 @@ class AudioBlocks {
   /// of zeroing the padding frames.
   Flow masked(const Flow& input) {
     if (!masked_ || input.is_data()) return input;
-    const std::int64_t elements = graph_.shape().batch * input.elements();
-    const Layout all = Layout::dense(1, elements);
     Flow output = input;
-    output.tensor =
-        add_pieces(graph_, "masked", elements, {{.from = input.tensor, .at = all, .to = all}});
+    output.tensor = add_copy(graph_, "masked", input.tensor,
+                             Layout::dense(1, graph_.shape().batch * input.elements()));
     return output;
   }
 

@@ -74,14 +74,14 @@ LayerBuild read_pooling(Fields& fields, bool maximum) {
 LayerBuild read_max_pooling(Fields& fields) { return read_pooling(fields, true); }
 LayerBuild read_mean_pooling(Fields& fields) { return read_pooling(fields, false); }
 
-/// Returns a block's residual shortcut: its input, projected by a convolution if the shape changes.
-Flow add_shortcut(GraphBuilder& graph, const Flow& input, std::int64_t channels,
-                  std::int64_t stride, const Place& place) {
-  if (stride == 1 && input.features == channels) return input;
-  return add_norm_at(
-      graph, "shortcut.norm",
-      add_convolution(graph, input, {.name = "shortcut", .channels = channels, .stride = stride}),
-      place);
+/// Ends a ResNet block: adds the block's `input` to `flow`, and applies a ReLU. If their shapes
+/// differ, a convolution projects the input first.
+Flow end_resnet_block(GraphBuilder& graph, const Flow& flow, Flow input, std::int64_t stride,
+                      const Place& place) {
+  const Convolution shortcut{.name = "shortcut", .channels = flow.features, .stride = stride};
+  if (stride > 1 || input.features != flow.features)
+    input = add_norm_at(graph, "shortcut.norm", add_convolution(graph, input, shortcut), place);
+  return add_activation(graph, "relu", add_sum(graph, "sum", flow, input), Function::kRelu);
 }
 
 /// Reads a ResNet bottleneck block [He et al. 2015, Deep Residual Learning, figure 5 right]: a 1x1
@@ -114,9 +114,7 @@ LayerBuild read_bottleneck(Fields& fields) {
           std::max<std::int64_t>(
               1, static_cast<std::int64_t>(squeeze * static_cast<double>(channels))),
           Function::kRelu);
-    const Flow sum =
-        add_sum(graph, "sum", flow, add_shortcut(graph, input, channels, stride, place));
-    return add_activation(graph, "relu", sum, Function::kRelu);
+    return end_resnet_block(graph, flow, input, stride, place);
   };
 }
 
@@ -126,17 +124,14 @@ LayerBuild read_basic_block(Fields& fields) {
   const std::int64_t first_stride = fields.integer("stride", kWindow, 1);
   return [=](GraphBuilder& graph, const Flow& input, const Place& place) {
     const std::int64_t stride = place.first ? first_stride : 1;
-    const Convolution window{.channels = channels, .height = 3, .width = 3};
-    Convolution first = window, second = window;
-    first.name = "conv1";
-    first.stride = stride;
-    second.name = "conv2";
-    Flow flow = add_norm_at(graph, "norm1", add_convolution(graph, input, first), place);
+    Convolution layer{
+        .name = "conv1", .channels = channels, .height = 3, .width = 3, .stride = stride};
+    Flow flow = add_norm_at(graph, "norm1", add_convolution(graph, input, layer), place);
     flow = add_function(graph, "relu1", flow, Function::kRelu);
-    flow = add_norm_at(graph, "norm2", add_convolution(graph, flow, second), place);
-    const Flow sum =
-        add_sum(graph, "sum", flow, add_shortcut(graph, input, channels, stride, place));
-    return add_activation(graph, "relu", sum, Function::kRelu);
+    layer.name = "conv2";
+    layer.stride = 1;
+    flow = add_norm_at(graph, "norm2", add_convolution(graph, flow, layer), place);
+    return end_resnet_block(graph, flow, input, stride, place);
   };
 }
 

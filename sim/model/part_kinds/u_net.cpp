@@ -59,10 +59,6 @@ Flow add_enlarging(GraphBuilder& graph, const std::string& name, const Flow& inp
                     .shape = {.rows = input.features,
                               .columns = fan_in,
                               .deviation = std::sqrt(2 / static_cast<double>(input.features))}});
-  const auto call = [&](KernelKind kind, std::vector<OperandRef> operands) {
-    return KernelCall{.kernel = {.kind = kind, .dtype = graph.shape().storage(), .dims = dims},
-                      .operands = std::move(operands)};
-  };
   const Layout small = Layout::dense(batch, input.elements()),
                large = Layout::dense(batch, output.elements());
   Operator op{.name = name,
@@ -70,14 +66,15 @@ Flow add_enlarging(GraphBuilder& graph, const std::string& name, const Flow& inp
               .outputs = {output.tensor},
               .saved = {input.tensor},
               .weights = {weight}};
-  op.forward = {call(KernelKind::kConvolutionDgrad, {graph.held(weight), value(input.tensor, small),
-                                                     value(output.tensor, large)})};
-  op.backward = {
-      call(KernelKind::kConvolutionForward,
-           {gradient(output.tensor, large), graph.held(weight), gradient(input.tensor, small)})};
-  op.wgrad = {call(KernelKind::kConvolutionWgrad,
-                   {gradient(output.tensor, large), value(input.tensor, small),
-                    graph.gradient_of_weight(weight)})};
+  op.forward = {
+      kernel_call(graph, KernelKind::kConvolutionDgrad, dims,
+                  {graph.held(weight), value(input.tensor, small), value(output.tensor, large)})};
+  op.backward = {kernel_call(
+      graph, KernelKind::kConvolutionForward, dims,
+      {gradient(output.tensor, large), graph.held(weight), gradient(input.tensor, small)})};
+  op.wgrad = {kernel_call(graph, KernelKind::kConvolutionWgrad, dims,
+                          {gradient(output.tensor, large), value(input.tensor, small),
+                           graph.gradient_of_weight(weight)})};
   graph.add(std::move(op));
   return output;
 }
