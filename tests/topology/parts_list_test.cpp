@@ -165,6 +165,13 @@ TEST(PartsList, TwinPortModulesServeTwoCablesUnlessEndsArePriced) {
   EXPECT_EQ(transceivers(R"("twin_port_nics": true, "switch_ports": 64)"), 1024);
 }
 
+TEST(PartsList, AtMostTwoNicsShareAModule) {
+  // A cage of a QM9700 has four links of 200 Gb/s, but a server still has one for two NICs.
+  const PartsList list =
+      DescribedNetwork{32, kRails, R"("twin_port_nics": true, "switch": "qm9700")", 8, 200}.parts();
+  EXPECT_EQ(list.count(PartType::kTransceiver), 768 / 4 + 256 / 2);
+}
+
 TEST(PartsList, CountingCableEndsDoesNotChangeThePrice) {
   const std::string twins = R"("twin_port_nics": true)";
   EXPECT_DOUBLE_EQ(

@@ -81,9 +81,9 @@ class FabricParts {
     nic_tier_ = counter_.cable_tier(CableRun::kNic, "NIC to " + above, switches_.port, true,
                                     hardware_.copper_to_nics);
     for (const NodeGroup& group : site_.groups) {
-      const std::int64_t links = nic_cables(fabric_, group.node.nic_bandwidth, switches_).count *
-                                 fabric_.planes * plugged_nics(group.node);
-      counter_.add_nodes(group.num_nodes, {nic_tier_, links});
+      const std::int64_t links = nic_cables(fabric_, group.node.nic_bandwidth, switches_).count;
+      counter_.add_nodes(group.num_nodes, plugged_nics(group.node),
+                         {nic_tier_, links * fabric_.planes});
     }
   }
 

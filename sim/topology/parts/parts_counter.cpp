@@ -93,7 +93,8 @@ std::size_t PartsCounter::switch_tier(const SwitchPlace& place) {
 }
 
 void PartsCounter::add_ends(TierEnds added, std::optional<std::size_t> switches,
-                            const NetworkPart* cages, std::int64_t transceivers) {
+                            const NetworkPart* cages, std::int64_t links_each,
+                            std::int64_t transceivers) {
   if (added.links == 0) return;
   CableTier& cables = list_.cables[added.tier];
   auto ends = std::ranges::find(cables.ends, switches, &CableEnds::switches);
@@ -102,20 +103,21 @@ void PartsCounter::add_ends(TierEnds added, std::optional<std::size_t> switches,
     const bool counts_ends = cages != nullptr && (hardware_.counts_cable_ends() ||
                                                   find_part(hardware_, cages->name) == nullptr);
     if (const Medium medium = cables.cable.medium; medium != Medium::kCopper)
-      ends->transceiver = counts_ends
-                              ? choose_cable_end(hardware_, medium, cables.length_m, cables.speed)
-                              : choose_transceiver(hardware_, medium, cables.length_m, cables.speed,
-                                                   links_per_transceiver(cages, added.tier));
+      ends->transceiver =
+          counts_ends
+              ? choose_cable_end(hardware_, medium, cables.length_m, cables.speed)
+              : choose_transceiver(hardware_, medium, cables.length_m, cables.speed, links_each);
   }
   ends->links += added.links;
   if (ends->transceiver) ends->transceivers += transceivers;
 }
 
-void PartsCounter::add_nodes(std::int64_t nodes, TierEnds ends) {
-  // Twin-port NICs use the same transceiver model as the leaf switch that they connect to.
+void PartsCounter::add_nodes(std::int64_t nodes, std::int64_t nics, TierEnds of_nic) {
+  // Twin-port NICs use the transceivers of their leaf switch, but at most two NICs share one.
   const NetworkPart* const cages = hardware_.twin_port_nics ? &switches_->leaf : nullptr;
-  add_ends({ends.tier, nodes * ends.links}, std::nullopt, cages,
-           nodes * divided_up(ends.links, links_per_transceiver(cages, ends.tier)));
+  const std::int64_t each = std::min(links_per_transceiver(cages, of_nic.tier), 2 * of_nic.links);
+  add_ends({of_nic.tier, nodes * nics * of_nic.links}, std::nullopt, cages, each,
+           nodes * divided_up(nics * of_nic.links, each));
 }
 
 std::int64_t PartsCounter::links_per_transceiver(const NetworkPart* cages, std::size_t tier) const {
@@ -164,7 +166,8 @@ void PartsCounter::add_one_switch(std::size_t switches, std::int64_t copies,
         divided_up(std::max<std::int64_t>(0, of_tier.links - free), per_transceiver);
     free += added * per_transceiver - of_tier.links;
     tier.links += copies * of_tier.links;
-    add_ends({of_tier.tier, copies * of_tier.links}, switches, &tier.part, copies * added);
+    add_ends({of_tier.tier, copies * of_tier.links}, switches, &tier.part, per_transceiver,
+             copies * added);
   }
 }
 

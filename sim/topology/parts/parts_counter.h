@@ -41,8 +41,8 @@ class PartsCounter {
   std::size_t cable_tier(CableRun run, const std::string& name, BytesPerSec speed,
                          bool is_simulated, bool is_near = false);
 
-  /// Adds the NICs of `nodes` nodes. `ends` are the cable ends at one node.
-  void add_nodes(std::int64_t nodes, TierEnds ends);
+  /// Adds `nodes` nodes with `nics` NICs each. `of_nic` are the cable ends at one NIC.
+  void add_nodes(std::int64_t nodes, std::int64_t nics, TierEnds of_nic);
 
   /// Returns the port utilization of the most loaded switch if `count` switches share the cable
   /// ends `ends` evenly.
@@ -91,10 +91,9 @@ class PartsCounter {
  private:
   std::size_t switch_tier(const SwitchPlace& place);
   /// Adds the cable ends `added` and their transceivers to the parts list. `cages` is the switch
-  /// model whose sockets the transceivers must fit. If it is null, single-port transceivers are
-  /// used.
+  /// model whose sockets the transceivers must fit, or null. A transceiver has `links_each` ports.
   void add_ends(TierEnds added, std::optional<std::size_t> switches, const NetworkPart* cages,
-                std::int64_t transceivers);
+                std::int64_t links_each, std::int64_t transceivers);
   void add_one_switch(std::size_t switches, std::int64_t copies, const std::vector<TierEnds>& ends);
   std::int64_t links_per_transceiver(const NetworkPart* cages, std::size_t tier) const;
   double load_of_one(const NetworkPart& part, const std::vector<TierEnds>& ends) const;
