@@ -412,6 +412,25 @@ class Slurm(ClusterFile):
                   "SwitchName=top Switches=su[1-3]\n")
         self.assert_parts("graph", 24 + 12, 93 * 8 + 24 * 32)
 
+    def test_uplinks_are_sized_for_the_nodes_and_nics_that_remain(self) -> None:
+        for leaves, topology in ((8, "a100-80g-4x200"), (9, "dgx-h100")):  # More leaves than NICs.
+            self.read("".join(f"SwitchName=u{unit}r{rail} Nodes=gpu{unit}-[01-16]\n"
+                              for unit in (0, 1) for rail in range(leaves))
+                      + f"SwitchName=top Switches=u[0-1]r[0-{leaves - 1}]\n", topology)
+            self.assertAlmostEqual(self.written["fabric"]["oversubscription"], 1)
+        leaves_of_gpus = "".join(f"SwitchName=l{i} Nodes=gpu{i}-[1-4]\n" for i in range(4))
+        others = "SwitchName=cpus Nodes=cpu[01-10]\n"
+        self.read(leaves_of_gpus + others + "SwitchName=top Switches=l[0-3]\n", "dgx-h100", "--oversubscription", "2")
+        self.assertAlmostEqual(self.written["fabric"]["oversubscription"], 2)
+        self.read(leaves_of_gpus + others + "SwitchName=s0 Switches=l[0-1],cpus\nSwitchName=s1 Switches=l[2-3]\n"
+                  "SwitchName=top Switches=s[0-1]\n", "dgx-h100", "--hosts", "gpu*")
+        self.assertAlmostEqual(self.written["fabric"]["spine_oversubscription"], 1)
+
+    def test_only_full_racks_keep_their_price(self) -> None:
+        for last, server in ((36, "gb200-rack"), (34, None)):
+            self.read(f"BlockName=b1 Nodes=n[01-18]\nBlockName=b2 Nodes=n[19-{last}]\n", "gb200")
+            self.assertEqual(self.written.get("server"), server)
+
     def test_hosts_of_several_kinds_and_an_unknown_speed_are_named(self) -> None:
         self.read("SwitchName=a Nodes=gpu[1-4] LinkSpeed=NDR\nSwitchName=b Nodes=cpu[1-3]\nSwitchName=s Switches=a,b\n")
         self.assert_warns("gpu* (4)", "cpu* (3)", "--hosts", "LinkSpeed=NDR")

@@ -87,6 +87,11 @@ std::string_view fabric_format_of(std::string_view text);
 /// Error(kUnsupported) if it is for another Slurm topology plugin.
 FabricSketch read_slurm_topology(const std::string& text, const std::string& file);
 
+/// Makes the tree of read_slurm_topology() non-blocking for the hosts and ports that `sketch` has
+/// now: each switch gets as much uplink bandwidth as the fullest switch of its level has downlink
+/// bandwidth. Until this call, a cable's speed is only its relative LinkSpeed.
+void size_uplinks(FabricSketch& sketch);
+
 /// Reads the output of `ibnetdiscover` or `ibnetdiscover --ports`. Throws Error(kInput) if the file
 /// is malformed or exceeds the kMaxFabric* limits.
 FabricSketch read_ibnetdiscover(const std::string& text, const std::string& file);

@@ -33,16 +33,6 @@ std::pair<double, std::size_t> usual_speed_of(bool is_known, const FabricSketch&
   return {most_common(counts), ports};
 }
 
-/// Returns the largest number of hosts on one leaf switch. A host on several leaves counts
-/// fractionally toward each, in proportion to its ports there.
-double nodes_of_fullest_leaf(const FabricSketch& sketch) {
-  std::vector<double> nodes(sketch.switches.size());
-  for (const HostSketch& host : sketch.hosts)
-    for (const HostPort& port : host.ports)
-      nodes[port.leaf] += 1 / static_cast<double>(host.ports.size());
-  return std::ranges::max(nodes);
-}
-
 std::string nics_text(std::size_t nics, double speed) {
   return counted(static_cast<std::int64_t>(nics), "NIC") +
          (nics > 0 ? " of " + gigabits_text(speed) : "");
@@ -132,24 +122,13 @@ class FabricDescriber {
     const double width = usual_speed_of(false, sketch_).first;
     scale_unknown_speeds(expected.speed / (width > 0 ? width : 1), sketch_);
     if (sketch_.has_speeds) group_adapters(expected, sketch_);
-    if (!options_.hosts.empty()) keep_hosts_of_option();
+    if (!options_.hosts.empty()) keep_named_hosts(options_.hosts, sketch_);
     keep_connected_hosts(sketch_);
     equalize_ports(keep_gpu_hosts(expected, !options_.hosts.empty(), sketch_), sketch_);
     if (sketch_.has_speeds) keep_gpu_ports(expected, sketch_);
     settle_unknown_speeds(expected.speed);
     warn_of_ports(sketch_);
     if (options_.hosts.empty()) warn_of_host_names(sketch_);
-  }
-
-  /// Keeps only the hosts that --hosts selects. If the file has no link speeds, the uplink
-  /// bandwidth was derived from the largest number of hosts on a leaf switch. That number may have
-  /// included removed hosts, such as login nodes, so the bandwidth is scaled down to match.
-  void keep_hosts_of_option() {
-    const double before = nodes_of_fullest_leaf(sketch_);
-    keep_named_hosts(options_.hosts, sketch_);
-    if (sketch_.has_speeds) return;
-    const double share = nodes_of_fullest_leaf(sketch_) / before;
-    for (CableSketch& cable : sketch_.cables) cable.speed *= share;
   }
 
   /// Chooses the final speed of the links whose speed could not be parsed, and warns about them. On
@@ -231,6 +210,7 @@ class FabricDescriber {
           {{"ports", std::to_string(each)}}));
     if (!spans_hosts(base_.node)) name_short_leaves(sketch_);
     const std::size_t planes = divide_into_nics(nics, sketch_);
+    if (!sketch_.has_speeds) size_uplinks(sketch_);
     SwitchLevels levels = switch_levels(sketch_, port);
     const BytesPerSec nic =
         sketch_.has_speeds ? BytesPerSec(usual_port_speed(sketch_)) : given_nic_bandwidth();
@@ -307,9 +287,13 @@ class FabricDescriber {
       json_.null();
     }
     json_.end_object();
+    keep_node_prices(nics, nic);
+  }
+
+  /// Copies the base topology's purchase prices if a node has the same NICs. They would not be
+  /// inherited, because the new file redefines "node".
+  void keep_node_prices(std::int64_t nics, BytesPerSec nic) {
     if (nics != base_.node.nics || nic != base_.node.nic_bandwidth) return;
-    // The NICs are unchanged, so copy the base topology's prices. They would not be inherited,
-    // because the new file redefines "node".
     for (const char* const key :
          {"server", "server_purchase_price", "node_purchase_price", "node_purchase_source"})
       if (const auto value = written_.member(key))
@@ -368,6 +352,8 @@ class FabricDescriber {
               "; the result has the file's; check --topology and --hosts",
           {{"hosts", std::to_string(most)}, {"topology", base_.name}}));
     write_domain_nodes(json_, hosts, nics, base_.node, *written_.member("node"));
+    if (smaller.empty() && most == hosts_of_domain())
+      keep_node_prices(most * nics.count, nics.bandwidth);
     return counted(std::ssize(hosts), "NVLink domain") + " of " +
            (smaller.empty() ? "" : "up to ") + counted(most * kTrayGpus, "GPU");
   }

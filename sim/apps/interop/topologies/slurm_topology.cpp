@@ -1,6 +1,5 @@
 // Reads Slurm's topology.conf [topology.conf(5)]. The file gives the tree of switches but no
-// bandwidths, so the tree is assumed to be non-blocking: each switch's total uplink bandwidth is
-// set to the largest total downlink bandwidth of any switch at its level.
+// bandwidths; size_uplinks() derives them once the nodes are selected.
 #include <algorithm>
 #include <map>
 #include <set>
@@ -21,7 +20,6 @@ struct SlurmSwitch {
   std::vector<std::string> nodes = {}, child_names = {};
   double link_speed = 0;  ///< speed of the downlinks, in any unit; 0: not given
   std::vector<std::size_t> children = {};
-  std::size_t parents = 0;
   int height = -1;  ///< 0 for a leaf; -1: not yet known
 };
 
@@ -182,7 +180,6 @@ class SlurmReader {
           reject(parent.line,
                  "Switches names " + name + ", which no SwitchName defines; add its line");
         parent.children.push_back(child->second);
-        ++switches_[child->second].parents;
       }
   }
 
@@ -226,28 +223,13 @@ class SlurmReader {
       }
   }
 
+  /// Adds the cables in the order of their upper end's level, as size_uplinks() requires.
   void add_cables() {
-    // The total downlink bandwidth of each switch, in multiples of one node's bandwidth.
-    std::vector<double> below(switches_.size());
-    for (const HostSketch& host : sketch_.hosts)
-      for (const HostPort& port : host.ports)
-        below[port.leaf] += 1 / static_cast<double>(host.ports.size());
-    // The largest total downlink bandwidth of a switch, for each switch level.
-    std::map<int, double> fullest;
     for (const auto& level : fastest_)
-      for (std::size_t i = 0; i < switches_.size(); ++i) {
-        const SlurmSwitch& entry = switches_[i];
-        if (entry.height != level.first) continue;
-        std::size_t uplinks = 1;
-        for (const std::size_t child : entry.children)
-          uplinks = std::max(uplinks, switches_[child].parents);
-        for (const std::size_t child : entry.children) {
-          const double speed = fullest[switches_[child].height] / static_cast<double>(uplinks);
-          below[i] += speed;
-          if (speed > 0) sketch_.cables.push_back({child, i, speed * relative_speed(entry)});
-        }
-        fullest[entry.height] = std::max(fullest[entry.height], below[i]);
-      }
+      for (std::size_t i = 0; i < switches_.size(); ++i)
+        if (switches_[i].height == level.first)
+          for (const std::size_t child : switches_[i].children)
+            sketch_.cables.push_back({child, i, relative_speed(switches_[i])});
   }
 
   FabricSketch sketch_;
@@ -262,6 +244,33 @@ class SlurmReader {
 
 FabricSketch read_slurm_topology(const std::string& text, const std::string& file) {
   return SlurmReader(file).read(text);
+}
+
+void size_uplinks(FabricSketch& sketch) {
+  struct Load {
+    double below = 0;  ///< the total downlink bandwidth, in multiples of one node's
+    std::size_t level = 0, parents = 0;
+    std::size_t uplinks = 1;  ///< the most parents that one of its children has
+  };
+  std::vector<Load> loads(sketch.switches.size());
+  for (const HostSketch& host : sketch.hosts)
+    for (const HostPort& port : host.ports)
+      loads[port.leaf].below += 1 / static_cast<double>(host.ports.size());
+  std::map<std::size_t, double> fullest = {{0, std::ranges::max(loads, {}, &Load::below).below}};
+  for (const CableSketch& cable : sketch.cables) ++loads[cable.a].parents;
+  for (const CableSketch& cable : sketch.cables) {
+    loads[cable.b].level = std::max(loads[cable.b].level, loads[cable.a].level + 1);
+    loads[cable.b].uplinks = std::max(loads[cable.b].uplinks, loads[cable.a].parents);
+  }
+  for (CableSketch& cable : sketch.cables) {
+    Load &child = loads[cable.a], &parent = loads[cable.b];
+    const double speed =
+        child.below > 0 ? fullest[child.level] / static_cast<double>(parent.uplinks) : 0;
+    cable.speed *= speed;
+    parent.below += speed;
+    fullest[parent.level] = std::max(fullest[parent.level], parent.below);
+  }
+  std::erase_if(sketch.cables, [](const CableSketch& cable) { return cable.speed == 0; });
 }
 
 }  // namespace stepcast
