@@ -203,6 +203,30 @@ TEST(FieldTopologies, DevicesOnOneBusHaveTheirOwnSlots) {
   EXPECT_DOUBLE_EQ(read(cpu(gpu(0, 90) + nics)).nics.at(0).bandwidth.value(), 25e9);
 }
 
+TEST(FieldTopologies, DevicesOfOnePortDivideItsBandwidth) {
+  const auto bandwidth = [](const std::string& second) {
+    const std::string a = pci("0000:40:00.0", kGen4, net("a", 200, "dev='0' guid='0xa' port='1'"));
+    const std::string b = pci("0000:80:00.0", kGen4, net("b", 200, "dev='1' " + second));
+    return read(cpu(gpu(0, 90) + a + b)).nics.at(0).bandwidth.value();
+  };
+  EXPECT_DOUBLE_EQ(bandwidth("guid='0xa' port='1'"), 25e9 / 2);  // a Socket Direct card
+  EXPECT_DOUBLE_EQ(bandwidth("guid='0xa' port='2'"), 25e9);
+  EXPECT_DOUBLE_EQ(bandwidth("guid='0xb' port='1'"), 25e9);
+}
+
+TEST(FieldTopologies, AnEmulatedRootPortDoesNotLimitANic) {
+  const std::string nic =
+      pci("0000:40:00.0", "link_speed='2.5 GT/s PCIe' link_width='1'", net("a", 200));
+  EXPECT_DOUBLE_EQ(read(cpu(gpu(0, 90) + nic)).nics.at(0).bandwidth.value(), 25e9);
+}
+
+TEST(FieldTopologies, ADumpOfNvidiaGpusIsNoAmdNode) {
+  const NodeSketch sketch = read(cpu(gpu(0, 89) + gpu(1, 89)));
+  EXPECT_NE(message_of(ErrorKind::kInput, [&] { described(sketch, complete_options("MI300X")); })
+                .find("describes sm89"),
+            std::string::npos);
+}
+
 const std::string kFourLanes = "link_speed=\"16.0 GT/s PCIe\" link_width=\"4\"";
 
 TEST(FieldTopologies, AnExcludedNicNeitherDisplacesNorLimitsTheChosenOnes) {

@@ -60,13 +60,26 @@ void drop_slow_nics(std::vector<NcclNet>& nets, NodeSketch& sketch) {
   });
 }
 
+/// Divides a port's bandwidth among the devices that reach it, such as the PCIe halves of a Socket
+/// Direct card. NCCL's search does the same [src/graph/search.cc].
+void share_nic_ports(std::vector<NcclNet>& nets, std::vector<Note>& notes) {
+  std::vector<std::string> names;
+  for (NcclNet& net : nets) {
+    const auto devices = std::ranges::count(nets, net.port_id, &NcclNet::port_id);
+    if (net.port_id.empty() || devices == 1) continue;
+    net.port = net.port / static_cast<double>(devices);
+    names.push_back(net.name);
+  }
+  warn_of_names(notes, "shared_nic_ports",
+                "NICs with the same guid and port divide that port's bandwidth: ", names);
+}
+
 /// Returns the bandwidth of the slowest port, with a warning if other ports are faster.
 BytesPerSec slowest_nic_port(const std::vector<NcclNet>& nets, NodeSketch& sketch) {
   const auto [slowest, fastest] = std::ranges::minmax(nets, {}, &NcclNet::port);
   if (slowest.port < fastest.port)
     sketch.warnings.push_back(warning_note(
-        "slow_nic",
-        "NIC " + slowest.name + " is slower than others of --nics; all are given its speed",
+        "slow_nic", "NIC " + slowest.name + " is slower than others; all are given its speed",
         {{"nic", slowest.name}}));
   return slowest.port;
 }
@@ -85,6 +98,7 @@ std::vector<NicSketch> usable_nics(std::vector<NcclNet> nets,
   if (nets.empty()) return nics;
   drop_virtual_functions(nets, sketch.notes);
   if (chosen.empty()) drop_slow_nics(nets, sketch);
+  share_nic_ports(nets, sketch.notes);
   std::vector<std::string> without_gdr;
   for (const NcclNet& net : nets)
     if (net.lacks_gdr) without_gdr.push_back(net.name);
@@ -99,7 +113,7 @@ std::vector<NicSketch> usable_nics(std::vector<NcclNet> nets,
     const PcieSlot slot = read_slot(xml, net.pci, problems);
     const auto ports = static_cast<double>(std::ranges::count_if(
         nets, [&](const NcclNet& other) { return share_address(net, other, '.'); }));
-    if (slot.giga_transfers == 0 || slot.bandwidth() * (1 / ports) >= port) continue;
+    if (slot.giga_transfers < kPcieGen3 || slot.bandwidth() * (1 / ports) >= port) continue;
     least = std::min(least, slot.bandwidth() * (1 / ports));
     limited.push_back(net.name);
   }

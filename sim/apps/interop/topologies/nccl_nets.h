@@ -15,11 +15,13 @@ struct NcclNet {
   BytesPerSec port;        ///< port bandwidth; zero if unknown
   pugi::xml_node pci;      ///< the NIC's <pci> element; null if there is none
   bool lacks_gdr = false;  ///< whether GPUDirect RDMA is off for this NIC (gdr="0")
+  /// The host, GUID and port number, which identify the physical port; empty without a GUID.
+  std::string port_id;
 };
 
 /// Returns the NICs that the topology uses. Virtual functions of a listed physical NIC are dropped.
 /// So are NICs slower than the fastest, because they often serve storage and NCCL uses the fastest
-/// NICs. A NIC's bandwidth is limited by its port and by its share of the card's PCIe slot, and all
+/// NICs. A NIC's bandwidth is limited by its shares of a port and of the card's PCIe slot, and all
 /// NICs are given the lowest such bandwidth. Adds notes and warnings about these choices to
 /// `sketch`. If the user has `chosen` NICs, none is dropped for its speed, and the others are
 /// returned without a bandwidth.

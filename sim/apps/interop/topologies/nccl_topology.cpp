@@ -33,10 +33,6 @@ struct Gpu {
 /// Maps a pair of GPU indices (from, to) to the number of links that the first GPU reports.
 using LinkCounts = std::map<std::pair<std::int64_t, std::int64_t>, std::int64_t>;
 
-bool has_prefix(const std::string& pci_class, std::string_view prefix) {
-  return lower_case(pci_class).starts_with(prefix);
-}
-
 bool is(pugi::xml_node element, std::string_view name) { return element.name() == name; }
 
 /// Returns the nearest ancestor of `element` with the given name.
@@ -60,9 +56,11 @@ class NcclReader {
     problems_.raise_if_any();
     read_architecture();
     read_nvlinks();
+    std::vector<PcieSlot> slots;
+    for (const Gpu& gpu : gpus_) slots.push_back(read_slot(xml_, gpu.element.parent(), problems_));
     problems_.raise_if_any();
-    warn_of_narrow_slots();
-    if (sketch_.joints == Joints::kPcie) read_pcie();
+    warn_of_narrow_slots(slots);
+    if (sketch_.joints == Joints::kPcie) read_pcie(slots);
     sketch_.nics = usable_nics(std::move(nets_), chosen_nics, xml_, sketch_, problems_);
     problems_.raise_if_any();
     return std::move(sketch_);
@@ -129,14 +127,18 @@ class NcclReader {
     // The speed should be in Mb/s. A value above 100 Tb/s cannot be in that unit, so treat it as
     // unknown.
     if (megabits > 100'000'000) megabits = 0;
-    NcclNet net{
-        .name = xml_.text(element, "name", problems_),
-        .port = BytesPerSec(static_cast<double>(std::max<std::int64_t>(megabits, 0)) * 1e6 / 8),
-        .pci = above(element, "pci"),
-        .lacks_gdr = std::string_view(element.attribute("gdr").value()) == "0"};
-    const std::string host = std::to_string(host_of(element));
-    if (!names_of_nics_.insert(host + " " + net.name).second) return;
-    nets_.push_back(std::move(net));
+    const std::string host = std::to_string(host_of(element)) + " ";
+    const std::string name = xml_.text(element, "name", problems_);
+    if (!names_of_nics_.insert(host + name).second) return;
+    const pugi::xml_attribute guid = element.attribute("guid");
+    nets_.push_back(
+        {.name = name,
+         .port = BytesPerSec(static_cast<double>(std::max<std::int64_t>(megabits, 0)) * 1e6 / 8),
+         .pci = above(element, "pci"),
+         .lacks_gdr = std::string_view(element.attribute("gdr").value()) == "0",
+         .port_id = guid.as_ullong() == 0
+                        ? ""
+                        : host + guid.value() + " " + element.attribute("port").value()});
   }
 
   /// Renumbers the GPUs of `host` in PCI bus order if each process saw only its own GPUs, as with
@@ -247,18 +249,18 @@ class NcclReader {
     for (const Gpu& gpu : gpus_)
       for (const pugi::xml_node nvlink : gpu.element.children("nvlink")) {
         const std::int64_t count = xml_.integer(nvlink, "count", 1, 1024, problems_);
-        const std::string kind = xml_.text(nvlink, "tclass", problems_);
+        const std::string kind = lower_case(xml_.text(nvlink, "tclass", problems_));
         const std::string target = lower_case(xml_.text(nvlink, "target", problems_));
         const auto peer = gpu_at(gpu.host, target);
-        if (has_prefix(kind, "0x068000"))
+        if (kind.starts_with("0x068000"))
           to_switches[static_cast<std::size_t>(gpu.dev)] += count;
-        else if (has_prefix(kind, "0x03") && peer && *peer != gpu.dev)
+        else if (kind.starts_with("0x03") && peer && *peer != gpu.dev)
           pairs[{gpu.dev, *peer}] += count;
-        else if (has_prefix(kind, "0x03"))
+        else if (kind.starts_with("0x03"))
           xml_.reject(nvlink, "target",
                       "= \"" + target.substr(0, 40) + "\" must be the busid of another GPU",
                       problems_);
-        else if (!has_prefix(kind, "0x068001"))
+        else if (!kind.starts_with("0x068001"))
           xml_.reject(
               nvlink, "tclass",
               "= \"" + kind.substr(0, 20) +
@@ -300,16 +302,12 @@ class NcclReader {
                   "links that only one GPU reports are left out: ", one_sided);
   }
 
-  void warn_of_narrow_slots() {
-    std::vector<std::int64_t> lanes;
-    for (const Gpu& gpu : gpus_)
-      lanes.push_back(read_slot(xml_, gpu.element.parent(), problems_).lanes);
-    problems_.raise_if_any();
-    const std::int64_t most = std::ranges::max(lanes);
+  void warn_of_narrow_slots(const std::vector<PcieSlot>& slots) {
+    const std::int64_t most = std::ranges::max(slots, {}, &PcieSlot::lanes).lanes;
     std::vector<std::string> narrow;
-    for (std::size_t i = 0; i < lanes.size(); ++i)
-      if (lanes[i] < most)
-        narrow.push_back("GPU " + std::to_string(i) + " has " + std::to_string(lanes[i]));
+    for (std::size_t i = 0; i < slots.size(); ++i)
+      if (slots[i].lanes < most)
+        narrow.push_back("GPU " + std::to_string(i) + " has " + std::to_string(slots[i].lanes));
     warn_of_names(sketch_.warnings, "slow_pcie_links", "PCIe links are slow: ", narrow,
                   " of the " + std::to_string(most) + " lanes that other GPUs have" +
                       (sketch_.joints == Joints::kPcie
@@ -323,7 +321,7 @@ class NcclReader {
   }
 
   /// Groups the GPUs by their outermost PCIe switch and by their CPU socket.
-  void read_pcie() {
+  void read_pcie(const std::vector<PcieSlot>& slots) {
     // For each GPU, the IDs of its PCIe switch and its CPU socket. The ID of a switch or socket is
     // the index of the first GPU attached to it.
     std::vector<std::size_t> switches, sockets;
@@ -335,18 +333,19 @@ class NcclReader {
     }
     group_by_pcie(switches, sockets, sketch_);
     sketch_.socket_bandwidth = socket_link(gpus_.front().cpu);
-    read_slots();
+    limit_to_slots(slots);
     if (std::ranges::max(switches) > 0) limit_to_uplinks();
   }
 
   /// Lowers the PCIe bandwidth to that of the slowest switch above a GPU, since a topology has one
-  /// bandwidth for slots and uplinks. Speeds below Gen3 are those of idle or emulated bridges.
+  /// bandwidth for slots and uplinks.
   void limit_to_uplinks() {
     std::string slowest;
     for (const Gpu& gpu : gpus_)
       for (auto pci = gpu.element.parent().parent(); is(pci, "pci"); pci = pci.parent()) {
         const PcieSlot uplink = read_slot(xml_, pci, problems_);
-        if (uplink.giga_transfers < 8 || uplink.bandwidth() >= sketch_.pcie_bandwidth) continue;
+        if (uplink.giga_transfers < kPcieGen3 || uplink.bandwidth() >= sketch_.pcie_bandwidth)
+          continue;
         sketch_.pcie_bandwidth = uplink.bandwidth();
         slowest = pci.attribute("busid").value();
       }
@@ -360,13 +359,10 @@ class NcclReader {
 
   /// Sets the PCIe bandwidth to that of the narrowest GPU slot. An idle GPU lowers its link's speed
   /// but not its width, so the highest reported speed is used for all slots.
-  void read_slots() {
-    constexpr double kSlowestOfVolta = 8;  // GT/s; Volta and later GPUs support at least PCIe Gen3
-    std::vector<PcieSlot> slots;
-    for (const Gpu& gpu : gpus_) slots.push_back(read_slot(xml_, gpu.element.parent(), problems_));
+  void limit_to_slots(std::vector<PcieSlot> slots) {
     const double fastest = std::ranges::max(slots, {}, &PcieSlot::giga_transfers).giga_transfers;
-    const bool all_idle =
-        fastest > 0 && fastest < kSlowestOfVolta && sketch_.compute_capability >= 70;
+    // Volta and later GPUs support at least PCIe Gen3.
+    const bool all_idle = fastest > 0 && fastest < kPcieGen3 && sketch_.compute_capability >= 70;
     if (all_idle) return;  // the true bandwidth is unknown, so leave it unset
     for (std::size_t i = 0; i < slots.size(); ++i) {
       if (slots[i].giga_transfers > 0 && slots[i].giga_transfers < fastest)

@@ -6,17 +6,12 @@
 #include "sim/base/plain_text.h"
 
 namespace stepcast {
-namespace {
-
-constexpr double kGen3 = 8;  ///< the speed of one PCIe Gen3 lane in GT/s
-
-}  // namespace
 
 /// The bandwidth is the transfer rate per lane, times the number of lanes, times the payload
 /// fraction of the encoding. By the PCI Express base specification, that fraction is 8/10 up to 5
 /// GT/s, 128/130 up to 32 GT/s, and 242 of the 256 bytes of a flit at 64 GT/s.
 BytesPerSec PcieSlot::bandwidth() const {
-  const double speed = giga_transfers > 0 ? giga_transfers : kGen3;
+  const double speed = giga_transfers > 0 ? giga_transfers : kPcieGen3;
   const double coding = speed <= 5 ? 8.0 / 10 : speed <= 32 ? 128.0 / 130 : 242.0 / 256;
   return BytesPerSec(speed * 1e9 / 8 * coding * static_cast<double>(lanes));
 }

@@ -7,6 +7,10 @@
 
 namespace stepcast {
 
+/// The speed of one PCIe Gen3 lane in GT/s. A lower speed in NCCL's XML is that of an idle GPU or
+/// of a virtual machine's emulated bridge, and does not limit transfers.
+inline constexpr double kPcieGen3 = 8;
+
 struct PcieSlot {
   double giga_transfers = 0;  ///< GT/s per lane; 0 if unknown
   std::int64_t lanes = 16;

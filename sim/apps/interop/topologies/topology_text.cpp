@@ -1,6 +1,5 @@
 // Writes a topology file from an imported node (NodeSketch) and the user's options.
 #include <algorithm>
-#include <array>
 #include <set>
 
 #include "sim/apps/interop/topologies/gpu_links.h"
@@ -9,6 +8,7 @@
 #include "sim/base/json_writer.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
+#include "sim/topology/device_labels.h"
 #include "sim/topology/shapes/node_shape.h"
 
 namespace stepcast {
@@ -188,28 +188,23 @@ class Describer {
     const GpuGeneration& generation = find_generation(device_->generation);
     const std::int64_t capability = sketch_.compute_capability;
     if (capability != 0 && capability != device_->cuda_features().compute_capability &&
-        generation.highest_capability != 0 &&
+        !vendor_of(*device_).empty() &&
         (capability < generation.lowest_capability || capability > generation.highest_capability))
       throw Error(ErrorKind::kInput, "--device " + device_->name + " is of generation " +
                                          device_->generation + ", but the file describes sm" +
                                          std::to_string(capability));
     if (!sketch_.amd_target.empty()) check_amd_device(generation);
     if (sketch_.joints == Joints::kAllAlike) tell_switch_from_mesh();
-    switch (sketch_.joints) {
-      case Joints::kPcie:
-        return describe_pcie();
-      case Joints::kPairs:
-        check_nvlinks();
-        node_.intra = IntraNode::kMesh;
-        node_.mesh = sketch_.nvlinks;
-        node_.intra_bandwidth = nvlink();
-        return;
-      case Joints::kNvswitch:
-      case Joints::kAllAlike:
-        check_nvlinks();
-        warn_if_all_lack_links();
-        node_.intra = IntraNode::kNvswitch;
-        node_.intra_bandwidth = nvlink() * static_cast<double>(sketch_.switch_nvlinks);
+    if (sketch_.joints == Joints::kPcie) return describe_pcie();
+    check_nvlinks();
+    node_.intra_bandwidth = nvlink();
+    if (sketch_.joints == Joints::kPairs) {
+      node_.intra = IntraNode::kMesh;
+      node_.mesh = sketch_.nvlinks;
+    } else {
+      warn_if_all_lack_links();
+      node_.intra = IntraNode::kNvswitch;
+      node_.intra_bandwidth = node_.intra_bandwidth * static_cast<double>(sketch_.switch_nvlinks);
     }
   }
 
@@ -245,12 +240,10 @@ class Describer {
   }
 
   BytesPerSec nvlink() {
-    if (!sketch_.amd_target.empty())
-      return quantity<BytesPerSec>(options_.nvlink_bandwidth, "--nvlink-bandwidth",
-                                   amd_target().link, "the bandwidth of one xGMI link");
-    return quantity<BytesPerSec>(options_.nvlink_bandwidth, "--nvlink-bandwidth",
-                                 device_->capabilities().nvlink_bandwidth,
-                                 "the bandwidth of one NVLink");
+    const bool is_amd = !sketch_.amd_target.empty();
+    return quantity(options_.nvlink_bandwidth, "--nvlink-bandwidth",
+                    is_amd ? amd_target().link : device_->capabilities().nvlink_bandwidth,
+                    is_amd ? "the bandwidth of one xGMI link" : "the bandwidth of one NVLink");
   }
 
   /// Determines whether the GPUs are connected directly or through NVSwitches, when all GPU pairs
