@@ -3,13 +3,13 @@
 #include <algorithm>
 
 #include "sim/base/embedded_file.h"
+#include "sim/base/plain_text.h"
 
 namespace stepcast {
 namespace {
 
 constexpr EmbeddedFile kGenerationsJson[] = {
 #include "generations.inc"
-#include "sim/base/plain_text.h"
 };
 
 const JsonValue& generations_json() {

@@ -12,12 +12,6 @@
 namespace stepcast {
 namespace {
 
-std::string read_price_source(Fields& fields, std::string_view key) {
-  std::string text = fields.text(key, "");
-  if (has_control_characters(text)) fields.reject(key, "must be one line of text");
-  return text;
-}
-
 void read_price_range(Fields& fields, DollarsPerHour rent, PriceFacts& facts) {
   facts.low = fields.quantity<DollarsPerHour>("price_low", DollarsPerHour{});
   facts.high = fields.quantity<DollarsPerHour>("price_high", DollarsPerHour{});
@@ -59,21 +53,31 @@ void read_server(Fields& fields, Topology& topology) {
 
 }  // namespace
 
+std::string read_one_line(Fields& fields, std::string_view key) {
+  std::string text = fields.text(key, "");
+  if (has_control_characters(text)) fields.reject(key, "must be one line of text");
+  return text;
+}
+
+std::string read_price_date(Fields& fields) {
+  std::string date = fields.text("price_valid_on", "");
+  if (!date.empty() && !parse_date(date))
+    fields.reject("price_valid_on", "= \"" + date + R"(" must be a date such as "2026-06-01")");
+  return date;
+}
+
 void read_price_facts(Fields& fields, Topology& topology) {
   PriceFacts& facts = topology.price_facts;
   read_price_range(fields, topology.price_per_gpu_hour, facts);
   facts.server_purchase = fields.quantity<Dollars>("server_purchase_price", Dollars{});
-  facts.valid_on = fields.text("price_valid_on", "");
-  if (!facts.valid_on.empty() && !parse_date(facts.valid_on))
-    fields.reject("price_valid_on",
-                  "= \"" + facts.valid_on + R"(" must be a date such as "2026-06-01")");
-  facts.source = read_price_source(fields, "price_source");
+  facts.valid_on = read_price_date(fields);
+  facts.source = read_one_line(fields, "price_source");
   // The topology format specifies that a price_source with this prefix marks the rental price as an
   // assumption.
   constexpr std::string_view kAssumedMark = "assumed";
   facts.is_rent_assumed = facts.source.starts_with(kAssumedMark);
   facts.node_purchase = fields.quantity<Dollars>("node_purchase_price", Dollars{});
-  facts.purchase_source = read_price_source(fields, "node_purchase_source");
+  facts.purchase_source = read_one_line(fields, "node_purchase_source");
   read_server(fields, topology);
   const std::int64_t most = fields.integer("rented_up_to", {.min = 0, .max = 10'000'000}, 0);
   if (fields.has("rented_up_to")) facts.rented_up_to = most;

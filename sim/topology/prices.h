@@ -8,6 +8,10 @@
 
 namespace stepcast {
 
+/// These functions read an optional text without line breaks, and the optional "price_valid_on".
+std::string read_one_line(Fields& fields, std::string_view key);
+std::string read_price_date(Fields& fields);
+
 /// Reads a topology's purchase price, and the date, source and range of its rental price. The
 /// caller must already have read `topology.price_per_gpu_hour`.
 void read_price_facts(Fields& fields, Topology& topology);

@@ -6,8 +6,8 @@
 #include "sim/base/embedded_file.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
-#include "sim/base/text/date.h"
 #include "sim/base/words.h"
+#include "sim/topology/prices.h"
 #include "sim/topology/topology_json.h"
 
 namespace stepcast {
@@ -30,12 +30,6 @@ constexpr std::array<std::string_view, 3> kSwitchNetworks = {"infiniband", "ethe
 constexpr IntegerRange kRadix{.min = 4, .max = 65'536};
 constexpr BytesPerSec kFastestPort{200e9};
 constexpr std::size_t kMaxOwnParts = 256;
-
-std::string read_line(Fields& fields, std::string_view key) {
-  std::string text = fields.text(key, "");
-  if (has_control_characters(text)) fields.reject(key, "must be one line of text");
-  return text;
-}
 
 /// Reads a length such as "2.5 m", and returns it in meters, or 0 if it is absent.
 double read_length(Fields& fields, std::string_view key) {
@@ -119,18 +113,15 @@ NetworkPart read_part(const JsonValue& value, Problems& problems) {
     fields.reject("name", "must be one line of text, and not empty");
   part.type = static_cast<PartType>(fields.choice("type", kPartTypes));
   if (!faultless) return part;
-  part.description = read_line(fields, "description");
+  part.description = read_one_line(fields, "description");
   if (part.type == PartType::kSwitch) read_switch(fields, part);
   if (part.type == PartType::kTransceiver || part.type == PartType::kCable)
     read_link_part(fields, part);
   if (part.type == PartType::kNic) part.bandwidth = read_rate(fields, "bandwidth", problems);
   part.power = read_part_power(fields, "power");
   part.price = fields.quantity<Dollars>("price", true);
-  part.price_valid_on = fields.text("price_valid_on", "");
-  if (!part.price_valid_on.empty() && !parse_date(part.price_valid_on))
-    fields.reject("price_valid_on",
-                  "= \"" + part.price_valid_on + R"(" must be a date such as "2026-06-01")");
-  part.price_source = read_line(fields, "price_source");
+  part.price_valid_on = read_price_date(fields);
+  part.price_source = read_one_line(fields, "price_source");
   part.origin = part.price_valid_on.empty() ? PriceOrigin::kAssumed : PriceOrigin::kPublic;
   fields.finish();
   return part;

@@ -139,24 +139,22 @@ class FabricWriter {
   /// and writes nothing, if there are none.
   bool write_faults(JsonWriter& json, const std::vector<UplinkFault>& of_uplinks) const {
     const double usual = usual_port_speed(sketch_);
-    bool has_faults = false;
-    const auto begin_list = [&] {
-      if (std::exchange(has_faults, true)) return;
-      json.key("faults");
-      json.begin_array();
+    const auto has_slow_nic = [&](const HostSketch& host) {
+      return std::ranges::min(host.ports, {}, &HostPort::speed).speed < usual;
     };
+    if (of_uplinks.empty() && std::ranges::none_of(sketch_.hosts, has_slow_nic)) return false;
+    json.key("faults");
+    json.begin_array();
     for (std::size_t node = 0; node < sketch_.hosts.size(); ++node)
       for (std::size_t nic = 0; nic < sketch_.hosts[node].ports.size(); ++nic) {
         const HostSketch& host = sketch_.hosts[node];
         if (host.ports[nic].speed >= usual) continue;
-        begin_list();
         begin_nic(json, node, nic);
         json.member("speed", host.ports[nic].speed / usual);
         json.member("comment", host.name);
         json.end_object();
       }
     for (const UplinkFault& fault : of_uplinks) {
-      begin_list();
       json.begin_object(JsonWriter::Layout::kOneLine);
       json.member("leaf", fault.leaf);
       json.member("uplinks", fault.uplinks);
@@ -164,8 +162,8 @@ class FabricWriter {
       json.member("comment", fault.leaf_name);
       json.end_object();
     }
-    if (has_faults) json.end_array();
-    return has_faults;
+    json.end_array();
+    return true;
   }
 
   std::string summary() const {

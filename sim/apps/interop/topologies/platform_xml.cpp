@@ -105,7 +105,8 @@ class PlatformWriter {
     for (std::int64_t from = 0; from < gpus; ++from)
       for (std::int64_t to = 0; to < gpus; ++to)
         if (from != to)
-          add_route("route", end_of_gpu(from, false), end_of_gpu(to, false), route(from, to));
+          add_route("route", end_of_gpu(from, false), end_of_gpu(to, false),
+                    platform_.route(from, to));
     xml_ += "</zone>\n";
   }
 
@@ -174,7 +175,7 @@ class PlatformWriter {
       for (std::int64_t to = fabric_.first_gpu_of(node); to < end_of_node(node); ++to)
         if (from != to && (zone_of(from) == zone_of(to)) == zone.has_value())
           add_route(tag, end_of_gpu(from, zones.nodes_are_split),
-                    end_of_gpu(to, zones.nodes_are_split), route(from, to));
+                    end_of_gpu(to, zones.nodes_are_split), platform_.route(from, to));
     };
     if (zone)
       std::ranges::for_each(zones.zones[*zone].gpus, add_from);
@@ -245,7 +246,6 @@ class PlatformWriter {
     for (const LinkId link : links) xml_ += "<link_ctn id=\"" + link_id(link) + "\"/>";
     xml_ += "</" + tag + ">\n";
   }
-  LinkPath route(std::int64_t from, std::int64_t to) const { return platform_.route(from, to); }
 
   const Topology& topology_;
   Fabric fabric_;
