@@ -336,6 +336,24 @@ class Shapes(ClusterFile):
         self.assert_nodes(20, 8, 100)
         self.assert_parts("rail_optimized", 6, 160 + 80)
 
+    def test_uplinks_keep_their_speed_if_two_ports_are_one_nic(self) -> None:
+        subnet = Subnet()
+        leaves = subnet.switches("leaf", 4)
+        subnet.join(leaves, subnet.switches("spine", 2), 4)
+        for host in range(8):
+            subnet.host(f"gpu{host}", [leaves[host // 2]] * 16, "2xNDR")
+        self.read(subnet.dump())
+        self.assert_parts("fat_tree", 4 + 2, 8 * 16 + 4 * 2 * 4)
+
+    def test_a_host_that_numbers_its_adapters_otherwise_is_not_missing(self) -> None:
+        subnet = Subnet()
+        leaves = subnet.switches("leaf", 8)
+        subnet.join(leaves, subnet.switches("spine", 2), 2)
+        for host in range(4):
+            subnet.host(f"gpu{host}", leaves[::-1] if host == 2 else leaves)
+        self.read(subnet.dump())
+        self.assert_warns()
+
     def test_the_two_ports_of_a_nic_on_two_leaves_are_planes(self) -> None:
         subnet = Subnet("MQM8700", 41)
         leaves = subnet.switches("leaf", 16)

@@ -196,7 +196,9 @@ void equalize_ports(std::size_t usual, FabricSketch& sketch) {
 
 void name_short_leaves(FabricSketch& sketch) {
   std::map<std::size_t, std::size_t> hosts_on, leaves_with;
-  for (const HostSketch& host : sketch.hosts) ++hosts_on[host.ports.front().leaf];
+  // Hosts on the same leaves may number their adapters differently.
+  for (const HostSketch& host : sketch.hosts)
+    ++hosts_on[std::ranges::min(host.ports, {}, &HostPort::leaf).leaf];
   for (const auto& leaf : hosts_on) ++leaves_with[leaf.second];
   const std::size_t usual = most_common(leaves_with);
   std::vector<std::string> names;

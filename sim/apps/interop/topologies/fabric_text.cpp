@@ -220,13 +220,14 @@ class FabricDescriber {
       assume_speeds(nic * static_cast<double>(nics), levels);
     if (spans_hosts(base_.node))
       join_into_domains(static_cast<std::size_t>(hosts_of_domain()), sketch_);
-    return write_network({sketch_, levels, nic.value(), planes, max_nics_of_rail_leaf(nics, nic)},
-                         static_cast<std::int64_t>(nics), port);
+    return write_network(
+        {sketch_, levels, nic.value(), port, planes, max_nics_of_rail_leaf(nics, nic)},
+        static_cast<std::int64_t>(nics));
   }
 
   /// Writes the fabric and the nodes, and returns a summary. The fabric comes first because writing
   /// it reorders the nodes. Each host has `nics` NICs.
-  std::string write_network(const WiredNodes& nodes, std::int64_t nics, double port) {
+  std::string write_network(const WiredNodes& nodes, std::int64_t nics) {
     json_.key("fabric");
     std::string network;
     if (sketch_.hosts.size() > 1)
@@ -234,7 +235,7 @@ class FabricDescriber {
     else
       json_.null();
     if (sketch_.has_speeds && sketch_.hosts.size() > 1) {
-      write_switch_models(json_, nodes, port, base_.hardware, written_.member("network_hardware"));
+      write_switch_models(json_, nodes, base_.hardware, written_.member("network_hardware"));
       for (const SwitchGroup& group : nodes.levels.groups)
         result_.switches +=
             static_cast<std::int64_t>(group.level == 0 ? nodes.planes : group.switches);

@@ -188,7 +188,8 @@ class RegularityTest {
     const bool has_cables = nodes_.sketch.has_speeds &&
                             is_same_bandwidth(std::round(most / cable) * cable, most) &&
                             most / cable <= kMaxUplinks;
-    if (has_cables && cable != nodes_.nic / static_cast<double>(nodes_.planes))
+    if (has_cables &&
+        (cable != nodes_.port || cable != nodes_.nic / static_cast<double>(nodes_.planes)))
       fabric.fields.emplace_back("uplink_bandwidth", gigabits_text(cable));
     for (std::size_t leaf = 0; leaf < layout.groups.size(); ++leaf) {
       const std::size_t group = layout.groups[leaf];

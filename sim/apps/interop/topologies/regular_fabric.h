@@ -20,6 +20,7 @@ struct WiredNodes {
   FabricSketch& sketch;
   const SwitchLevels& levels;  ///< link speeds must be in bytes per second
   double nic = 0;              ///< the usual bandwidth of a NIC, in bytes per second
+  double port = 0;             ///< the usual speed of a cable to a NIC; 0 if the file has no speeds
   std::size_t planes = 1;
   /// The number of NICs that fit on one physical leaf switch. It is nonzero only if a leaf in the
   /// imported description (`sketch`) may represent several physical switches.

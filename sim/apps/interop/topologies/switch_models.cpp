@@ -45,10 +45,10 @@ const NetworkPart* matching_switch(const SwitchSketch& own, SwitchLoad load,
   return nullptr;
 }
 
-std::vector<SwitchLoad> switch_loads(const WiredNodes& nodes, double port_speed) {
-  std::vector<SwitchLoad> loads(nodes.sketch.switches.size(), {port_speed, 0});
+std::vector<SwitchLoad> switch_loads(const WiredNodes& nodes) {
+  std::vector<SwitchLoad> loads(nodes.sketch.switches.size(), {nodes.port, 0});
   for (const HostSketch& host : nodes.sketch.hosts)
-    for (const HostPort& port : host.ports) loads[port.leaf].fastest = port_speed;
+    for (const HostPort& port : host.ports) loads[port.leaf].fastest = nodes.port;
   for (const CableSketch& cable : nodes.sketch.cables)
     for (const std::size_t end : {cable.a, cable.b})
       loads[end].fastest = std::max(loads[end].fastest, cable.speed);
@@ -57,20 +57,20 @@ std::vector<SwitchLoad> switch_loads(const WiredNodes& nodes, double port_speed)
 
 /// Returns the most common model of the leaf switches, and the most common model of the switches
 /// above them.
-std::pair<SwitchModel, SwitchModel> usual_models(const WiredNodes& nodes, double port_speed,
+std::pair<SwitchModel, SwitchModel> usual_models(const WiredNodes& nodes,
                                                  const NetworkHardware& hardware) {
   std::vector<const NetworkPart*> parts = parts_of_type(hardware, PartType::kSwitch);
   std::erase_if(parts, [](const NetworkPart* part) { return part->network != "infiniband"; });
-  const std::vector<SwitchLoad> loads = switch_loads(nodes, port_speed);
+  const std::vector<SwitchLoad> loads = switch_loads(nodes);
   std::map<SwitchModel, std::size_t> leaves, spines;
   for (std::size_t i = 0; i < loads.size(); ++i) {
     const std::size_t group = nodes.levels.group_of[i];
     if (group == kUnusedSwitch) continue;
     const SwitchSketch& own = nodes.sketch.switches[i];
     const NetworkPart* const part = matching_switch(own, loads[i], parts);
-    const double split = std::max(1.0, std::floor(loads[i].fastest / port_speed));
+    const double split = std::max(1.0, std::floor(loads[i].fastest / nodes.port));
     const SwitchModel model =
-        part != nullptr ? SwitchModel{part->name, ports_at(*part, BytesPerSec(port_speed))}
+        part != nullptr ? SwitchModel{part->name, ports_at(*part, BytesPerSec(nodes.port))}
                         : SwitchModel{"", own.ports * static_cast<std::int64_t>(split)};
     ++(nodes.levels.groups[group].level == 0 ? leaves : spines)[model];
   }
@@ -79,11 +79,10 @@ std::pair<SwitchModel, SwitchModel> usual_models(const WiredNodes& nodes, double
 
 }  // namespace
 
-void write_switch_models(JsonWriter& json, const WiredNodes& nodes, double port_speed,
-                         const NetworkHardware& hardware,
+void write_switch_models(JsonWriter& json, const WiredNodes& nodes, const NetworkHardware& hardware,
                          const std::optional<JsonValue>& inherited) {
   constexpr std::int64_t kFewestPorts = 8;
-  const auto [leaf, spine] = usual_models(nodes, port_speed, hardware);
+  const auto [leaf, spine] = usual_models(nodes, hardware);
   if (leaf.ports < kFewestPorts) return;
   json.key("network_hardware");
   json.begin_object(JsonWriter::Layout::kOneLine);
@@ -99,8 +98,8 @@ void write_switch_models(JsonWriter& json, const WiredNodes& nodes, double port_
   else
     write("switch_ports", spine.part.empty() ? std::max(leaf.ports, spine.ports) : leaf.ports);
   if (!spine.part.empty() && spine.part != leaf.part) write("spine_switch", spine.part);
-  if (port_speed * static_cast<double>(nodes.planes) != nodes.nic)
-    write("port_bandwidth", gigabits_text(port_speed));
+  if (nodes.port * static_cast<double>(nodes.planes) != nodes.nic)
+    write("port_bandwidth", gigabits_text(nodes.port));
   for (const std::string& key : removed) {
     if (!inherited || !inherited->member(key)) continue;
     json.key(key);

@@ -12,10 +12,9 @@ namespace stepcast {
 
 /// Writes the topology's "network_hardware" object. It lists the switch models that the imported
 /// file reports or, failing that, the switches' port counts. Writes nothing if the file reports
-/// neither. `port_speed` is the speed of a cable between a NIC and a leaf switch. `hardware` is the
-/// network hardware of the base topology, and `inherited` is the same hardware as JSON.
-void write_switch_models(JsonWriter& json, const WiredNodes& nodes, double port_speed,
-                         const NetworkHardware& hardware,
+/// neither. `hardware` is the network hardware of the base topology, and `inherited` is the same
+/// hardware as JSON.
+void write_switch_models(JsonWriter& json, const WiredNodes& nodes, const NetworkHardware& hardware,
                          const std::optional<JsonValue>& inherited);
 
 }  // namespace stepcast
