@@ -35,14 +35,14 @@ class FabricParts {
     if (fabric_.kind == FabricKind::kFullMesh) return add_full_mesh();
     if (fabric_.kind == FabricKind::kGraph) return add_graph();
     if (fabric_.kind == FabricKind::kDragonflyPlus) return add_dragonfly_plus();
-    const std::int64_t leaves = leaf_map_.count_leaves(count_nodes(site_.groups));
     if (fabric_.kind == FabricKind::kSingleSwitch ||
         (fabric_.kind == FabricKind::kRailOnly && fabric_.nics_per_leaf == 0))
       return add_separate_rails();
-    add_clos(leaves);
+    add_clos(num_leaves());
   }
 
  private:
+  std::int64_t num_leaves() const { return leaf_map_.count_leaves(count_nodes(site_.groups)); }
   SwitchPlace place(int level, std::int64_t copies = 1) const {
     return {.level = level,
             .name = clos_level_name(level),
@@ -249,7 +249,7 @@ class FabricParts {
 
   std::string fitting_pod_text(const Pod& pod, const std::string& size_key) const {
     const bool has_groups = fabric_.kind == FabricKind::kDragonflyPlus;
-    const std::int64_t all = leaf_map_.count_leaves(count_nodes(site_.groups));
+    const std::int64_t all = num_leaves();
     for (Pod smaller = pod; --smaller.leaves > 0;) {
       smaller.uplinks.count = has_groups
                                   ? (divided_up(all, smaller.leaves) - 1) * global_bundle().count
@@ -278,8 +278,7 @@ class FabricParts {
 
   void add_dragonfly_plus() {
     const std::int64_t per_group = fabric_.leaves_per_pod;
-    const std::int64_t groups =
-        divided_up(leaf_map_.count_leaves(count_nodes(site_.groups)), per_group);
+    const std::int64_t groups = divided_up(num_leaves(), per_group);
     const auto [uplinks, tier] = uplink_tier();
     add_leaves(groups * per_group, uplinks, tier);
     const CableBundle global{global_bundle().speed, (groups - 1) * global_bundle().count};
@@ -299,8 +298,7 @@ class FabricParts {
 
   void add_dragonfly() {
     const std::int64_t routers = fabric_.routers_per_group;
-    const std::int64_t groups =
-        divided_up(leaf_map_.count_leaves(count_nodes(site_.groups)), routers);
+    const std::int64_t groups = divided_up(num_leaves(), routers);
     CableBundle local = bundle_for(fabric_.local_bandwidth, switches_.port);
     local.count *= routers - 1;
     const std::size_t local_tier = counter_.cable_tier(CableRun::kLeaf, "inside groups",
@@ -347,7 +345,7 @@ class FabricParts {
 
   /// Adds a full mesh of pods, each with one logical switch that is non-blocking at any size.
   void add_full_mesh() {
-    const std::int64_t pods = leaf_map_.count_leaves(count_nodes(site_.groups));
+    const std::int64_t pods = num_leaves();
     const TierEnds far{global_tier(), (pods - 1) * global_bundle().count};
     std::map<std::int64_t, std::int64_t> pods_with;
     for (const std::int64_t links : nic_links_by_leaf(pods)) ++pods_with[links];

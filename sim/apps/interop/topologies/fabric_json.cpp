@@ -33,7 +33,9 @@ class FabricWriter {
                   sketch_.file +
                       " has separate networks with different wiring, which is not supported; "
                       "select hosts that are cabled alike with --hosts, or import one subnet");
-    if (!regular && (levels_.groups.size() > kMaxGraphSwitches || count_nics() > kMaxGraphNics)) {
+    std::size_t nics = 0;
+    for (const HostSketch& host : sketch_.hosts) nics += host.ports.size();
+    if (!regular && (levels_.groups.size() > kMaxGraphSwitches || nics > kMaxGraphNics)) {
       sketch_.warnings.push_back(warning_note(
           "approximated_fabric",
           "the fabric is irregular and too large for a graph, so it is approximated by two levels "
@@ -76,12 +78,6 @@ class FabricWriter {
   }
 
  private:
-  std::size_t count_nics() const {
-    std::size_t nics = 0;
-    for (const HostSketch& host : sketch_.hosts) nics += host.ports.size();
-    return nics;
-  }
-
   bool is_connected() const {
     DisjointSets parts(levels_.groups.size());
     for (const auto& link : levels_.links) parts.unite(link.first.first, link.first.second);

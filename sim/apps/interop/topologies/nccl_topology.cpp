@@ -96,10 +96,7 @@ class NcclReader {
   /// NVLink domain, and marks each <cpu> with a host_hash.
   std::size_t host_of(pugi::xml_node element) {
     const std::string hash = above(element, "cpu").attribute("host_hash").value();
-    const auto known = std::ranges::find(hosts_, hash);
-    const auto host = static_cast<std::size_t>(known - hosts_.begin());
-    if (known == hosts_.end()) hosts_.push_back(hash);
-    return host;
+    return hosts_.emplace(hash, hosts_.size()).first->second;
   }
 
   void add_gpu(pugi::xml_node element) {
@@ -391,7 +388,7 @@ class NcclReader {
   NodeSketch sketch_;
   std::vector<Gpu> gpus_;
   std::vector<NcclNet> nets_;
-  std::vector<std::string> hosts_;       ///< host hashes, in order of appearance
+  std::map<std::string, std::size_t> hosts_;  ///< by hash, numbered in order of appearance
   std::set<std::string> names_of_nics_;  ///< "HOST_INDEX NAME" of each NIC seen, to skip duplicates
 };
 

@@ -204,11 +204,8 @@ class MatrixReader {
 
   /// "  NIC0: mlx5_0"
   void read_nic_legend() {
-    for (const Line& line : lines_) {
-      if (line.words.size() != 2 || !line.words[0].ends_with(':')) continue;
-      const std::string name = line.words[0].substr(0, line.words[0].size() - 1);
-      if (std::ranges::find(names_, name) != names_.end()) legend_.emplace(name, line.words[1]);
-    }
+    for (const Line& line : lines_)
+      if (line.words.size() == 2) legend_.emplace(line.words[0], line.words[1]);
   }
 
   std::size_t gpus() const { return static_cast<std::size_t>(sketch_.gpus); }
@@ -298,7 +295,7 @@ class MatrixReader {
   }
 
   const std::string& name_of(std::size_t nic) const {
-    const auto known = legend_.find(names_[nic]);
+    const auto known = legend_.find(names_[nic] + ":");
     return known == legend_.end() ? names_[nic] : known->second;
   }
 

@@ -22,37 +22,33 @@ struct SwitchModel {
   auto operator<=>(const SwitchModel&) const = default;
 };
 
-struct SwitchLoad {
-  double slowest = 0, fastest = 0;  ///< speeds of the switch's slowest and fastest cables
-};
-
 /// Returns the catalog model of the imported switch `own`, or null. Looks for a model name in the
 /// switch's description, and then for a model with the same port count. The count is compared at
-/// both the fastest and the slowest cable speed, because a switch with split (breakout) ports
-/// reports its count at the lower speed.
-const NetworkPart* matching_switch(const SwitchSketch& own, SwitchLoad load,
+/// the speeds of its `fastest` cable and of a NIC's `port`, because a switch with split (breakout)
+/// ports reports its count at the lower speed.
+const NetworkPart* matching_switch(const SwitchSketch& own, double fastest, double port,
                                    const std::vector<const NetworkPart*>& parts) {
   const std::string description = lower_case(own.description);
   for (const NetworkPart* part : parts)
     if (description.find(part->name) != std::string::npos &&
-        ports_at(*part, BytesPerSec(load.fastest)) > 0)
+        ports_at(*part, BytesPerSec(fastest)) > 0)
       return part;
-  for (const double speed : {load.fastest, load.slowest})
+  for (const double speed : {fastest, port})
     for (const NetworkPart* part : parts)
       if (std::ranges::count(part->modes, PortMode{BytesPerSec(speed), own.ports}) > 0 &&
-          ports_at(*part, BytesPerSec(load.fastest)) > 0)
+          ports_at(*part, BytesPerSec(fastest)) > 0)
         return part;
   return nullptr;
 }
 
-std::vector<SwitchLoad> switch_loads(const WiredNodes& nodes) {
-  std::vector<SwitchLoad> loads(nodes.sketch.switches.size(), {nodes.port, 0});
+std::vector<double> fastest_cables(const WiredNodes& nodes) {
+  std::vector<double> speeds(nodes.sketch.switches.size());
   for (const HostSketch& host : nodes.sketch.hosts)
-    for (const HostPort& port : host.ports) loads[port.leaf].fastest = nodes.port;
+    for (const HostPort& port : host.ports) speeds[port.leaf] = nodes.port;
   for (const CableSketch& cable : nodes.sketch.cables)
     for (const std::size_t end : {cable.a, cable.b})
-      loads[end].fastest = std::max(loads[end].fastest, cable.speed);
-  return loads;
+      speeds[end] = std::max(speeds[end], cable.speed);
+  return speeds;
 }
 
 /// Returns the most common model of the leaf switches, and the most common model of the switches
@@ -61,14 +57,14 @@ std::pair<SwitchModel, SwitchModel> usual_models(const WiredNodes& nodes,
                                                  const NetworkHardware& hardware) {
   std::vector<const NetworkPart*> parts = parts_of_type(hardware, PartType::kSwitch);
   std::erase_if(parts, [](const NetworkPart* part) { return part->network != "infiniband"; });
-  const std::vector<SwitchLoad> loads = switch_loads(nodes);
+  const std::vector<double> fastest = fastest_cables(nodes);
   std::map<SwitchModel, std::size_t> leaves, spines;
-  for (std::size_t i = 0; i < loads.size(); ++i) {
+  for (std::size_t i = 0; i < fastest.size(); ++i) {
     const std::size_t group = nodes.levels.group_of[i];
     if (group == kUnusedSwitch) continue;
     const SwitchSketch& own = nodes.sketch.switches[i];
-    const NetworkPart* const part = matching_switch(own, loads[i], parts);
-    const double split = std::max(1.0, std::floor(loads[i].fastest / nodes.port));
+    const NetworkPart* const part = matching_switch(own, fastest[i], nodes.port, parts);
+    const double split = std::max(1.0, std::floor(fastest[i] / nodes.port));
     const SwitchModel model =
         part != nullptr ? SwitchModel{part->name, ports_at(*part, BytesPerSec(nodes.port))}
                         : SwitchModel{"", own.ports * static_cast<std::int64_t>(split)};

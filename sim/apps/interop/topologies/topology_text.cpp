@@ -123,7 +123,10 @@ class Describer {
       std::erase_if(sketch_.nics, [&](const NicSketch& nic) {
         return std::ranges::find(options_.nics, nic.name) == options_.nics.end();
       });
-    if (sketch_.nics.empty()) return check_alone();
+    if (sketch_.nics.empty() && options_.num_nodes > 1)
+      problems_.add({.message = "--nodes " + std::to_string(options_.num_nodes) +
+                                ": the file shows no NIC that could join nodes"});
+    if (sketch_.nics.empty()) return;
     if (options_.num_nodes == 1 && options_.nic_bandwidth.empty() &&
         (sketch_.nics.front().bandwidth == BytesPerSec{} || !can_share_nics())) {
       sketch_.notes.push_back(assumption_note(
@@ -141,12 +144,6 @@ class Describer {
     for (const NicSketch& nic : sketch_.nics)
       text += (text.empty() ? "; known: " : ", ") + nic.name;
     return text.empty() ? "; the file has none" : text;
-  }
-
-  void check_alone() {
-    if (options_.num_nodes > 1)
-      problems_.add({.message = "--nodes " + std::to_string(options_.num_nodes) +
-                                ": the file shows no NIC that could join nodes"});
   }
 
   bool can_share_nics() const {
