@@ -77,14 +77,14 @@ std::string full_option_name(const LauncherSyntax& syntax, const std::string& sp
 /// The hosts in their order, each with its number of GPUs.
 using HostSlots = std::vector<std::pair<std::string, std::int64_t>>;
 
-/// Parses hostfile lines of the form "HOST slots=8". Returns no hosts if any line is malformed.
+/// Parses hostfile lines that begin with "HOST slots=8". Returns no hosts if any line is malformed.
 HostSlots slots_of_hosts(const std::string& text) {
   HostSlots hosts;
   for (const std::string& line : split_at(text, "\r\n")) {
     const std::vector<std::string> words = split_at(line.substr(0, line.find('#')), " \t=");
     if (words.empty()) continue;
-    const auto count = number_of<std::uint16_t>(words.back());
-    if (words.size() != 3 || words[1] != "slots" || !count) return {};
+    const auto count = number_of<std::uint16_t>(words.size() > 2 ? words[2] : "");
+    if (!count || words[1] != "slots") return {};
     hosts.emplace_back(words[0], *count);
   }
   return hosts;

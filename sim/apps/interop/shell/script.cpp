@@ -60,7 +60,10 @@ std::string Invocation::variable(const std::string& name) const {
 std::optional<NamedFile> Invocation::exact_file(const std::string& name) const {
   NamedFiles in_folder = files;
   in_folder.follows_cd = true;
-  const std::optional<NamedFile> file = in_folder.find(name, "");
+  std::optional<NamedFile> file = in_folder.find(name, "");
+  // Without `cd`, the script may be started in another folder, such as the project's root.
+  if ((!file || file->is_substitute) && !files.follows_cd && !files.folder.empty())
+    file = files.find(name, files.folder + "/script");
   return file && !file->is_substitute ? file : std::nullopt;
 }
 

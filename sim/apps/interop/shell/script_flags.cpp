@@ -1,6 +1,7 @@
 #include "sim/apps/interop/shell/script_flags.h"
 
 #include <algorithm>
+#include <filesystem>
 #include <optional>
 #include <set>
 #include <utility>
@@ -66,10 +67,14 @@ void add_deepspeed_file(const Invocation& call, FlagList& flags) {
   const std::optional<NamedFile> file = call.exact_file(name);
   if (!file || !file->why_unknown.empty()) return;
   flags.config_files[name] = file->text;
-  if (!name.starts_with('/') && !call.files.folder.empty() && !call.files.follows_cd &&
-      !call.files.changed(name))
-    flags.assumed.push_back(assumption_note(
-        "file_beside_script", name + " is the file beside the script", {{"file", name}}));
+  if (name.starts_with('/') || call.files.folder.empty() || call.files.follows_cd ||
+      call.files.changed(name))
+    return;
+  const bool is_beside =
+      file->path == (std::filesystem::path(call.files.folder) / name).lexically_normal();
+  flags.assumed.push_back(assumption_note(
+      is_beside ? "file_beside_script" : "configuration_file",
+      name + " is the file " + (is_beside ? "beside the script" : file->path), {{"file", name}}));
 }
 
 /// Finds the training command among the commands of a script.
