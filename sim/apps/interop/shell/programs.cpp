@@ -14,16 +14,15 @@
 namespace stepcast::shell {
 namespace {
 
-/// Command names that are always assumed to be external programs. After the script sources an
-/// unreadable file, any other name may be a shell function from that file.
+/// Command names that, like the launchers, are always assumed to be external programs. After the
+/// script sources an unreadable file, any other name may be a shell function from that file.
 constexpr std::string_view kCommonPrograms =
-    "apt* awk basename bash bc cat chmod clear conda cp curl cut date deepspeed df dirname docker "
-    "ds_report ds_ssh echo env expr find free git grep head hostname huggingface-cli ibstat "
-    "ifconfig ip jq kill ln ls lscpu mkdir module mpiexec mpirun msrun mv nohup nproc numactl nvcc "
+    "apptainer apt* awk basename bash bc cat chmod clear conda cp curl cut date df dirname docker "
+    "ds_report ds_ssh echo env expr find free git grep head hf hostname huggingface-cli ibstat "
+    "ifconfig ip jq kill ln ls lscpu mamba mkdir ml module msrun mv nohup nproc nsys numactl nvcc "
     "nvidia-smi pdsh pip* pkill printenv printf ps pwd pyenv python* ray readlink realpath rm "
-    "rocm-smi rsync sbatch sbcast scontrol scp sed seq sh sleep sort srun ssh sudo tail tar tee "
-    "torchrun touch tr uname wait wandb wc wget which "
-    "axolotl llamafactory-cli lmf swift trl tune";
+    "rocm-smi rsync sbatch sbcast scontrol scp sed seq sh singularity sleep sort srun ssh sudo "
+    "tail tar tee timeout touch tr uname uv wait wandb wc wget which";
 
 /// Programs that pass their environment variables on to the command that they start.
 constexpr std::string_view kLocalLaunchers = "srun nohup time timeout numactl stdbuf setsid";
@@ -95,7 +94,10 @@ bool takes_next_word(const std::string& option, bool submits) {
 
 }  // namespace
 
-bool is_common_program(std::string_view name) { return is_listed(name, kCommonPrograms); }
+bool is_common_program(std::string_view name) {
+  return is_listed(name, kCommonPrograms) || is_listed(name, kTrainingTools) ||
+         launcher_named(name) != LauncherKind::kNone;
+}
 
 void Interpreter::assume(Note note) {
   budget_.spend(Budget::kEntry * result_.assumed.size());
