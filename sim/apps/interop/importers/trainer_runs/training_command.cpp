@@ -507,6 +507,12 @@ TrainingCommand find_training_command(const std::string& text, const std::string
   for (const shell::Invocation& call : training_calls(script)) {
     Candidate run;
     run.command = TrainingCallReader(call, script, file).read(settings, run.problems);
+    // No node shows more GPUs than the whole Slurm job has, even if the nodes are not stated.
+    const std::string allocated = call.variable("SLURM_GPUS");
+    if (const int gpus =
+            number_of<std::uint16_t>(allocated.substr(allocated.rfind(':') + 1)).value_or(0);
+        run.command.launch.visible_gpus == 0 && gpus < gpus_per_node)
+      run.command.launch.visible_gpus = gpus;
     run.identity = identity_of(run.command);
     if (std::ranges::find(runs, run.identity, &Candidate::identity) != runs.end()) continue;
     runs.push_back(std::move(run));
