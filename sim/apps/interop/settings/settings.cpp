@@ -149,11 +149,10 @@ void SettingList::reject(int line, const std::string& message) const {
 FlagList SettingList::take(const std::map<std::string, std::string>& replaced) && {
   for (const auto& entry : replaced) {
     const std::string& name = entry.first;
-    const bool is_null = entry.second == "null";
     std::erase_if(flags_, [&](const Flag& flag) {
-      return flag.name == name || (is_null && flag.name.starts_with(name + "."));
+      return flag.name == name || flag.name.starts_with(name + ".");
     });
-    if (is_null)
+    if (entry.second == "null")
       add_empty(name);
     else
       add(name, yaml_scalar(entry.second), 0);
