@@ -27,6 +27,10 @@ constexpr std::string_view kStepArguments[] = {"per_device_train_batch_size",
 constexpr const char* kTrlSwitches[] = {"packing", "padding_free", "use_liger",
                                         "activation_offloading"};
 
+/// The keys of the dictionary fsdp_config that affect a step.
+constexpr const char* kLoggedFsdpKeys[] = {"version", "reshard_after_forward", "cpu_offload",
+                                           "auto_wrap_policy", "activation_checkpointing"};
+
 constexpr std::string_view kNameLetters = "abcdefghijklmnopqrstuvwxyz0123456789_";
 
 /// Returns the text that follows "name=" in `text`. Interleaved output may directly precede the
@@ -129,9 +133,15 @@ bool TrainerArguments::read_rows(std::string_view text, int line) {
     if (const auto limit = argument_value(text_after_argument(text, name).value_or(""));
         is_trl_ && limit && number_of<int>(*limit) > 0)
       values_["max_length"] = *limit;
-  if (text_after(text_after(text, "fsdp_config={").value_or(""),
-                 "'activation_checkpointing': True"))
-    values_["fsdp_config.activation_checkpointing"] = "True";
+  if (const auto gpus = argument_value(text_after_argument(text, "_n_gpu").value_or(""));
+      gpus && number_of<int>(*gpus) > 1)
+    values_["_n_gpu"] = *gpus;
+  std::string_view fsdp = text_after(text, "fsdp_config={").value_or("");
+  fsdp = fsdp.substr(0, fsdp.find("},"));
+  for (const std::string name : kLoggedFsdpKeys)
+    if (const auto words = split_at(text_after(fsdp, "'" + name + "': ").value_or(""), "',}");
+        !words.empty())
+      values_["fsdp_config." + name] = words[0];
   bool has_row = false;
   for (const std::string_view name : kStepArguments) {
     const auto rest = text_after_argument(text, name);
