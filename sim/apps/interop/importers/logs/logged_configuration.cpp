@@ -119,12 +119,14 @@ void complete_from_trainer_log(const TrainingLog& log, std::span<const RunFile> 
     settings.emplace("gradient_checkpointing", "true");
   if (log.trainer_arguments.contains(kUnslothKey) && has_file({kCustomProgramFormat, "trl"}))
     settings.emplace(kUnslothKey, "true");
+  if (has_file({"axolotl", "llama-factory", "ms-swift", "trl", "torchtune"})) return;
+  if (log.trainer_settings.contains("trainer"))
+    settings.emplace("trainer", log.trainer_settings.at("trainer"));
   const bool has_arguments = std::ranges::any_of(files, [](const RunFile& file) {
     return file.format == kCustomProgramFormat &&
            config_of(file, {}).has("per_device_train_batch_size");
   });
-  if (has_arguments || has_file({"axolotl", "llama-factory", "ms-swift", "trl", "torchtune"}))
-    return;
+  if (has_arguments) return;
   reject_damage(log, log.broken_configuration);
   for (const auto& [name, value] : log.trainer_arguments)
     // Skip bf16=False and fp16=False if there is an Accelerate config, whose mixed precision still

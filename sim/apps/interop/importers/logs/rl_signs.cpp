@@ -1,5 +1,7 @@
 #include "sim/apps/interop/importers/logs/rl_signs.h"
 
+#include <utility>
+
 #include "sim/apps/interop/importers/fine_tuning/rl_methods.h"
 #include "sim/apps/interop/timings/log_text.h"
 
@@ -18,6 +20,20 @@ constexpr std::string_view kRlMessages[] = {
     "OnlineDPOConfig(",  "actor/pg_loss",  "timing_s/gen",
     "actor_rollout_ref", "Num ppo epochs", "Num optimization epochs per batch",
     "`num_generations`"};
+
+/// The metrics of TRL and LLaMA-Factory that tell other methods from SFT and DPO.
+constexpr std::pair<std::string_view, std::string_view> kMethodsOfMetrics[] = {
+    {"log_odds_ratio", "orpo"},
+    {"odds_ratio_loss", "orpo"},
+    {"kl", "kto"},
+    {"mean_reward", "reward"}};
+
+/// Returns whether `line` may have metrics: it is in a JSON file or one of the Trainer's
+/// dictionaries. Other lines may be printed data samples, which can have a "reward" field even in
+/// supervised training.
+bool is_line_of_metrics(std::string_view line, bool is_json) {
+  return is_json || text_after(line, "'epoch': ") || text_after(line, "{'loss': ");
+}
 
 /// Returns whether `line` has a dictionary entry with a numeric value whose key is `metric`, with
 /// or without a prefix such as "train/".
@@ -38,11 +54,16 @@ bool has_metric(std::string_view line, std::string_view metric) {
 std::string rl_sign_in(std::string_view line, bool is_json) {
   for (const std::string_view message : kRlMessages)
     if (text_after(line, message)) return std::string(message.substr(0, message.find('(')));
-  // Look for metrics only in JSON files and in the Trainer's metric dictionaries. Other lines may
-  // be printed data samples, which can have a "reward" field even in supervised training.
-  if (is_json || text_after(line, "'epoch': ") || text_after(line, "{'loss': "))
+  if (is_line_of_metrics(line, is_json))
     for (const std::string_view metric : kRlMetrics)
       if (has_metric(line, metric)) return "the metric " + std::string(metric);
+  return "";
+}
+
+std::string_view method_of_metrics(std::string_view line, bool is_json) {
+  if (is_line_of_metrics(line, is_json))
+    for (const auto& [metric, method] : kMethodsOfMetrics)
+      if (has_metric(line, metric)) return method;
   return "";
 }
 

@@ -15,6 +15,10 @@ inline constexpr std::string_view kRlArguments =
 /// if there is none. Set `is_json` if the whole log is a JSON file, such as trainer_state.json.
 std::string rl_sign_in(std::string_view line, bool is_json);
 
+/// Returns "orpo", "kto" or "reward" if a metric in `line` belongs to that trainer, or else "". The
+/// metric of KTO identifies it only in a log that also has the rewards of preference pairs.
+std::string_view method_of_metrics(std::string_view line, bool is_json);
+
 /// Returns the error message that rejects an RL run. `sign` is the metric or argument that
 /// identified the run as RL. The caller puts the file name before the message.
 std::string rl_run_message(const std::string& sign);

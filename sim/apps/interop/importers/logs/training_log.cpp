@@ -54,6 +54,7 @@ TrainingLog read_training_log(const std::string& file,
                               trainer_state_reader(), llama_factory_log_reader(),
                               trainer_log_reader()};
   std::string gpu, rl_sign;
+  std::string_view method;
   PrintedModel model;
   UnslothBanner unsloth;
   PackageVersions versions;
@@ -71,6 +72,7 @@ TrainingLog read_training_log(const std::string& file,
           reader->add(line);
           if (!reader->take_run_start()) continue;
           recorder.begin_run();
+          method = "";
           // A process warns only once, so only a new list of arguments outdates the warning.
           shows_checkpointing &= !begins_trainer_arguments(line);
         }
@@ -79,6 +81,7 @@ TrainingLog read_training_log(const std::string& file,
         if (line.number <= kVersionLines) add_versions_in(line.text, versions);
         if (line.number == 1) is_json = line.text.starts_with("{\"") || line.text == "{ ";
         if (rl_sign.empty()) rl_sign = rl_sign_in(line.text, is_json);
+        if (method.empty()) method = method_of_metrics(line.text, is_json);
         shows_checkpointing |= line.has("is incompatible with gradient checkpointing");
         if (std::string named = gpu_named_in(line.text); !named.empty()) gpu = std::move(named);
       },
@@ -99,6 +102,8 @@ TrainingLog read_training_log(const std::string& file,
   log.model.parameters = log.stated(RunFact::kParameters);
   log.model.trainable_parameters = log.trainable_parameters;
   log.rl_sign = std::move(rl_sign);
+  if (!method.empty() && (method != "kto" || log.has_preference_rewards))
+    log.trainer_settings["trainer"] = method;
   log.versions = std::move(versions);
   unsloth.complete(log);
   return with_times(std::move(log), std::move(recorder));
@@ -151,6 +156,7 @@ TrainingLog completed_log(TrainingLog log, const TrainingLog& other) {
   if (other.format != LogFormat::kTrainer) return log;
   if (log.format == LogFormat::kProgressBar) log.format = other.format;
   log.facts.insert(other.facts.begin(), other.facts.end());
+  log.trainer_settings.insert(other.trainer_settings.begin(), other.trainer_settings.end());
   if (log.whole_run_seconds_per_step == 0 || other.resumed_at > 0) {
     log.whole_run_seconds_per_step = other.whole_run_seconds_per_step;
     log.resumed_at = other.resumed_at;
