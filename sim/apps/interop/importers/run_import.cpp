@@ -276,12 +276,22 @@ FrameworkRun read_fine_tuning_input(RunInput& input) {
     options.num_gpus = described.num_gpus;
   else
     std::erase_if(described.assumed, concerns_gpu_count);
+  const std::int64_t given_gpus = options.num_gpus;
   if (input.log()) complete_from_trainer_log(*input.log(), described.files, settings, options);
+  const bool counts_replicas = options.num_gpus != given_gpus;
   complete_gpus(described, input);
+  const auto read_run = [&] {
+    return read_fine_tuning_run(described.files, described.named, settings, options,
+                                *options.library);
+  };
   FrameworkRun run;
   try {
-    run =
-        read_fine_tuning_run(described.files, described.named, settings, options, *options.library);
+    run = read_run();
+    // The Trainer's batch sizes give the number of replicas, each of which may span several GPUs.
+    if (const std::int64_t replica = run.plan.tp * run.plan.cp; counts_replicas && replica > 1) {
+      options.num_gpus *= replica;
+      run = read_run();
+    }
   } catch (const Error& error) {
     if (error.kind() != ErrorKind::kUsage || guessed.empty() || !input.log()) throw;
     // Append the options for the guessed settings to the error, so that the user sees all missing
@@ -298,8 +308,7 @@ FrameworkRun read_fine_tuning_input(RunInput& input) {
   const bool guesses_sharding = is_sharding_guessed(described, input, settings, run);
   if (guesses_sharding && shows_zero_3(options.logged_work, run.model)) {
     settings["deepspeed"] = "zero3";
-    run =
-        read_fine_tuning_run(described.files, described.named, settings, options, *options.library);
+    run = read_run();
     described.assumed.push_back(assumption_note(
         "zero_stage",
         "the run uses ZeRO-3 without offload, because total_flos counts almost no parameters",
