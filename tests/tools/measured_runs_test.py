@@ -269,10 +269,54 @@ class Files(Case):
         self.assertIn('software.framework to "any"', self.stepcast("probe any.json -o probes", 6).stderr)
 
 
+class Settings(Case):
+    def test_a_value_replaces_a_section(self) -> None:
+        self.write("zero1.json", {"zero_optimization": {"stage": 1}})
+        self.write("a.yml", "base_model: meta-llama/Meta-Llama-3-8B\nsequence_len: 4096\nmicro_batch_size: 2\n"
+                            "deepspeed:\n  zero_optimization: {stage: 3}\n")
+        for value, stage in (("zero1.json", 1), ("false", 0)):
+            self.assertEqual(self.imported(f"a.yml --set deepspeed={value}")["plan"].get("zero_stage", 0), stage)
+
+
 class Logs(Case):
     def write_output(self, state: Any) -> None:
         self.write("out/adapter_config.json", ADAPTERS)
         self.write("out/trainer_state.json", state)
+
+    def write_log(self, arguments: str = "", metrics: str = "") -> str:
+        """Writes the log of 4 replicas, 32 / (2 * 4), and returns the words that import it."""
+        self.write("a.log", (f"TrainingArguments(\n{arguments}\nbf16=True,\n)\n" if arguments else "") +
+                   "***** Running training *****\n  Num examples = 3,200\n  Num Epochs = 1\n"
+                   "  Instantaneous batch size per device = 2\n"
+                   "  Total train batch size (w. parallel, distributed & accumulation) = 32\n"
+                   "  Gradient Accumulation steps = 4\n  Total optimization steps = 100\n"
+                   f"{{'loss': 1.0, {metrics}'epoch': 0.1}}\n")
+        return "a.log --model llama3-8b --seq-len 1024"
+
+    def test_other_preference_methods_are_not_dpo(self) -> None:
+        pairs = "'rewards/chosen': -0.1, "
+        self.assertEqual(self.imported(self.write_log(metrics=pairs))["training"]["objective"], "dpo")
+        self.assertNotIn("objective", self.imported(self.write_log(metrics="'kl': 0.3, "))["training"])
+        for metrics, method in ((pairs + "'log_odds_ratio': -0.6, ", "orpo"), (pairs + "'kl': 0.3, ", "kto"),
+                                ("'mean_reward': 0.2, ", "reward")):
+            self.assertIn(f'"{method}" is not supported', self.run_import(self.write_log(metrics=metrics), 6).stderr)
+        self.write_output(trainer_state(12, [{"step": 10, "rewards/chosen": 0.1, "odds_ratio_loss": 0.6}]))
+        self.assertIn('"orpo" is not supported', self.run_import("out", 6).stderr)
+
+    def test_the_logged_fsdp_config_applies(self) -> None:
+        plan = self.imported(self.write_log("fsdp=True,\nfsdp_config={'version': 2, 'xla': False, "
+                                            "'reshard_after_forward': False, 'cpu_offload': True},"))["plan"]
+        self.assertEqual((plan["reshard_after_forward"], plan["offload"]), (False, "weights"))
+
+    def test_data_parallel_in_one_process_is_left_out(self) -> None:
+        self.assertIn("DataParallel", self.imported(self.write_log("_n_gpu=4,"))["left_out"][0]["what"])
+
+    def test_a_logged_replica_may_span_gpus(self) -> None:
+        self.write_log()
+        for cp in (2, 8):
+            self.write("a.yml", "base_model: meta-llama/Meta-Llama-3-8B\nsequence_len: 4096\nmicro_batch_size: 2\n"
+                       f"gradient_accumulation_steps: 4\ncontext_parallel_size: {cp}\nflash_attention: true\n")
+            self.assertEqual(self.imported("a.yml --log a.log")["num_gpus"], 4 * cp)
 
     def test_total_flos_gives_the_mean_length(self) -> None:
         self.write_output(trainer_state(12, [], total_flos=6.0 * LLAMA_1B_WITHOUT_EMBEDDING * 800 * 700))
@@ -428,6 +472,23 @@ class Scripts(Case):
                 self.assertEqual(scenario["num_gpus"], gpus)
             self.write("job/run.sh", f"deepspeed --hostfile other pretrain_gpt.py {arguments}\n")
             self.assertRegex(self.run_import("job/run.sh", 2).stderr, "(?s)hostfile other is not here.*--gpus")
+
+    def test_named_files_may_be_relative_to_the_project(self) -> None:
+        self.write("hosts", "a slots=8 max_slots=8\nb slots=8 max_slots=8\n")
+        self.write("ds.json", {"zero_optimization": {"stage": 3}, "bf16": {"enabled": True}})
+        scenario = self.script(f"deepspeed --hostfile ./hosts pretrain_gpt.py {' '.join(FLAGS)} --deepspeed "
+                               "--deepspeed_config ds.json --no-pipeline-parallel")
+        self.assertEqual((scenario["num_gpus"], scenario["plan"]["zero_stage"]), (2 * 8, 3))
+
+    def test_a_job_without_nodes_has_only_its_gpus(self) -> None:
+        for gpus in ("2", "h100:2"):
+            scenario = self.script(f"#SBATCH --gpus={gpus}\naccelerate launch train.py {self.ARGUMENTS}")
+            self.assertEqual(scenario["num_gpus"], 2)
+
+    def test_an_unread_file_redefines_no_launcher(self) -> None:
+        for launcher in ("accelerate launch --num_processes $N", "uv run torchrun --nproc_per_node $N"):
+            scenario = self.script(f"source /site/env.sh\nN=4\nml cuda\n{launcher} train.py {self.ARGUMENTS}")
+            self.assertEqual(scenario["num_gpus"], 4)
 
     def test_the_launcher_follows_a_submitting_program(self) -> None:
         scenario = self.script("python send.py --pool a -- accelerate launch --num_processes 4 --mixed_precision fp16 "
