@@ -216,6 +216,10 @@ class MegatronCheck : public FrameworkCheck {
                   (plan_.zero_stage == 0 || megatron_uses_fsdp2(scenario_, plan_)),
               "training.optimizer",
               "has 8-bit moments only with the distributed optimizer; use zero_stage 1, or adam");
+    // Megatron-FSDP turns the distributed optimizer on too.
+    reject_if(training_.optimizer == "sgd" && plan_.zero_stage > 0 &&
+                  !megatron_uses_fsdp2(scenario_, plan_),
+              "plan.zero_stage", "has no SGD in its distributed optimizer; use 0, or adam");
     reject_if(plan_.zero_stage == 0 && formats.low_precision_gather, "plan.zero_stage",
               "needs the distributed optimizer for weights in FP8 or FP4; use 1");
     reject_if(

@@ -84,6 +84,10 @@ TEST(FrameworkRules, OfMegatronForDenseModels) {
        {"training.full_precision_layers",
         {m, zero, R"("precision": "fp8", "full_precision_layers": 1)"}},
        {"training.optimizer", {m, zero, R"("optimizer": "lamb")"}},
+       // DistributedOptimizer.__init__ needs Adam or an init_state_fn, which SGD lacks.
+       {"", {m, R"("dp": 64)", R"("optimizer": "sgd")"}},
+       {"plan.zero_stage", {m, zero, R"("optimizer": "sgd")"}},
+       {"plan.zero_stage", {m, dp + R"("zero_stage": 3)", R"("optimizer": "sgd")"}},
        {"model.kv_lora_rank model.layers", {"kimi-linear-48b-a3b", zero}},
        {"plan.ep_overlap", {"nemotron-3-nano-30b-a3b", dp + R"("ep": 8, "ep_overlap": true)"}}});
 }
