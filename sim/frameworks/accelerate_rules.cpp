@@ -30,6 +30,8 @@ class AccelerateCheck : public FrameworkCheck {
   }
 
  private:
+  bool uses_fsdp1() const { return !uses_deepspeed_ && scenario_.traits.fsdp_keeps_layer_inputs; }
+
   void check_training() {
     const NumberFormats& formats = training_.formats;
     const std::string& optimizer = training_.optimizer;
@@ -123,6 +125,7 @@ class AccelerateCheck : public FrameworkCheck {
                 "splits sequences only " + std::string(what) + "; use 1 otherwise");
     };
     require(!runs_on_cpus(scenario_), "on GPUs");
+    require(!uses_fsdp1(), "with FSDP2 or DeepSpeed, not with FSDP1");
     require(size_of(training_.precision) < 4, "in 16 bits, with fused attention kernels");
     require(!training_.images || training_.images->count == 0, "without images");
     require(has_plain_attention(),
@@ -170,7 +173,10 @@ class AccelerateCheck : public FrameworkCheck {
               "reshards the embedding and the head like the layers; remove it");
     reject_if(replicas_.bucket_elements > 0, "plan.bucket_elements",
               "always reduces FSDP's gradients layer by layer, not in buckets; remove it");
-    reject_if(training_.optimizer == "adam_8bit", "plan.zero_stage",
+    if (training_.optimizer != "adam_8bit") return;
+    reject_if(uses_fsdp1(), "training.optimizer",
+              "is exported with FSDP2, which cannot shard the state of 8-bit Adam; use adamw");
+    reject_if(!uses_fsdp1(), "plan.zero_stage",
               "shards the state of 8-bit Adam only with FSDP1, not with FSDP2; use 0");
   }
 

@@ -498,5 +498,16 @@ TEST(FrameworkRules, OfMegatronsModules) {
             "plan.ep_overlap");
 }
 
+TEST(FrameworkRules, OfFsdp1DifferFromThoseOfFsdp2) {
+  const std::string m = "llama3-8b", fsdp1 = R"("sharding": "fsdp1")";
+  const std::string fsdp = R"("dp": 64, "zero_stage": 3)", adam = R"("optimizer": "adam_8bit")";
+  // AcceleratorState raises an error for cp_size > 1 under FSDP1. A problem outside the plan
+  // prevents only the export.
+  expect_broken_rules("transformers",
+                      {{"plan.cp", {m, R"("cp": 2, "dp": 32, "zero_stage": 3)", "", fsdp1}},
+                       {"training.optimizer", {m, fsdp, adam, fsdp1}},
+                       {"plan.zero_stage", {m, fsdp, adam}}});
+}
+
 }  // namespace
 }  // namespace stepcast
