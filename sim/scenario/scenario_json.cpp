@@ -94,7 +94,7 @@ class ScenarioReader {
     read_step(has_unread_parts);
     if (model) apply_quantized_model(*model, scenario_.training, problems_);
     if (const auto teacher = fields_.child("teacher")) read_teacher_from(*teacher);
-    if (problems_.empty()) take_default_loss();
+    if (problems_.empty()) take_software_defaults(*fields_.value().member("training"));
     return finish();
   }
 
@@ -288,7 +288,6 @@ class ScenarioReader {
                                       : composition_of(scenario_.model).samples;
       scenario_.training = read_training_of(*training, problems_, samples);
       read_files_of(*training);
-      take_software_defaults(*training);
       if (problems_.empty()) add_images(*training, scenario_.model, scenario_.training, problems_);
       if (scenario_.training.adapters && problems_.empty())
         settle_adapters(*training->member("adapters"));
@@ -317,28 +316,33 @@ class ScenarioReader {
                      "optimizer shards its state"));
   }
 
+  /// Applies the software's defaults to the fields that `given`, the JSON of the training, omits.
   void take_software_defaults(const JsonValue& given) {
-    Training& training = scenario_.training;
-    if (scenario_.software.pure_bf16 && !given.member("master_weights"))
-      training.formats.master_weights = size_of(training.precision) == 4;
+    const Training& training = scenario_.training;
+    if (scenario_.software.pure_bf16 && !given.member("master_weights") &&
+        !training.formats.master_remainders && size_of(training.precision) < 4)
+      take_default(
+          [](Training& changed) { changed.formats.master_weights = false; }, "no_pure_bf16",
+          "the stack's pure bf16 is not supported for this job, so it has fp32 master weights");
+    if (scenario_.software.chunked_loss && !training.loss)
+      take_default(
+          [](Training& changed) { changed.loss = Loss::kChunked; }, "no_chunked_loss",
+          "the stack's chunked loss is not supported for this job, so all logits are held at once");
   }
 
-  /// Selects the software's chunked loss, unless a feature of the job excludes it.
-  void take_default_loss() {
-    Training& training = scenario_.training;
-    if (!scenario_.software.chunked_loss || training.loss) return;
+  /// Applies `set` to the training. If a feature of the job excludes that, warns instead.
+  void take_default(void (*set)(Training&), std::string_view code, const std::string& warning) {
     const Model& model = scenario_.model;
-    const auto conflicts = [&] {
+    const auto conflicts = [&](const Training& training) {
       return check_compatibility(model, layer_types(model), Plan(), training, scenario_.traits)
           .size();
     };
-    const std::size_t others = conflicts();
-    training.loss = Loss::kChunked;
-    if (conflicts() == others) return;
-    training.loss.reset();
-    scenario_.add_input_warning(warning_note(
-        "no_chunked_loss",
-        "the stack's chunked loss is not supported for this job, so all logits are held at once"));
+    Training changed = scenario_.training;
+    set(changed);
+    if (conflicts(changed) == conflicts(scenario_.training))
+      scenario_.training = std::move(changed);
+    else
+      scenario_.add_input_warning(warning_note(code, warning));
   }
 
   void settle_adapters(const JsonValue& given) {

@@ -317,5 +317,18 @@ TEST(NearestPlan, OfAVeryDeepModelIsNotLowered) {
   }
 }
 
+TEST_F(LoadScenario, PureBf16OfTheStackYieldsToTheTraining) {
+  const auto with = [&](const std::string& fields) {
+    return load({.stack = R"("torchtune")",
+                 .plan = "{}",
+                 .training = R"({"global_batch_size": 1, "seq_len": 8, )" + fields + "}"});
+  };
+  EXPECT_FALSE(with(R"("optimizer": "adamw")").training.formats.master_weights);
+  EXPECT_TRUE(with(R"("master_remainders": true)").training.formats.master_weights);
+  const Scenario adafactor = with(R"("optimizer": "adafactor")");
+  EXPECT_TRUE(adafactor.training.formats.master_weights);
+  EXPECT_EQ(adafactor.coded_input_warnings.at(0).code, "no_pure_bf16");
+}
+
 }  // namespace
 }  // namespace stepcast
