@@ -96,6 +96,13 @@ struct FieldChanges {
   }
 };
 
+/// Returns the overrides of the member `key`, or null. `changes` may be null.
+const FieldChanges* change_within(const FieldChanges* changes, std::string_view key) {
+  if (!changes) return nullptr;
+  const auto found = std::ranges::find(changes->below, key, &FieldChanges::key);
+  return found == changes->below.end() ? nullptr : &*found;
+}
+
 /// Returns whether scenarios have no field `key`. It is then kept, for their reader to report.
 bool is_unknown_section(const std::string& key) {
   return std::ranges::none_of(scenario_fields(),
@@ -220,11 +227,7 @@ class Copy {
       members.emplace_back(quoted(key) + ": ", this->member(key, member, part, change, depth + 1));
       if (part == Part::kPlan && key == "schedule") schedule = change ? change->value : member;
     };
-    const auto change_of = [&](const std::string& key) -> const FieldChanges* {
-      if (!changes) return nullptr;
-      const auto found = std::ranges::find(changes->below, key, &FieldChanges::key);
-      return found == changes->below.end() ? nullptr : &*found;
-    };
+    const auto change_of = [&](std::string_view key) { return change_within(changes, key); };
     if (const FieldChanges* sites = change_of("data_centers");
         part == Part::kTopology && value && sites && sites->value && sites->value->is_array()) {
       FieldChanges rest = *changes;
@@ -272,8 +275,16 @@ class Copy {
                       : key == "training"     ? Part::kTraining
                       : key == "capture"      ? Part::kCapture
                                               : Part::kPlain;
-    const bool keeps_name = keeps_names_ && value && value->is_string() &&
-                            !is_path(*value->as_string()) && (!changes || changes->below.empty());
+    const bool is_name = value && value->is_string() && !is_path(*value->as_string());
+    if (const FieldChanges* like = change_within(changes, "like"); like && reference && value) {
+      // A model or a topology is inlined together with its base, which would hide a new one.
+      if (part == Part::kModel || part == Part::kTopology)
+        throw Error(ErrorKind::kUsage,
+                    key + ".like cannot be overridden; set " + key + " itself, or edit its file");
+      // The name of a stack is short for a stack that is like it.
+      if (part == Part::kStack && is_name && !like->only_removes() && like->value) value.reset();
+    }
+    const bool keeps_name = keeps_names_ && is_name && (!changes || changes->below.empty());
     if (reference && value && !keeps_name) value = follow(*value, *reference);
     if (reference && reference->shipped == &Library::device_file && value)
       if (auto redundant = redundant_device_keys(*value); !redundant.empty())
@@ -285,20 +296,20 @@ class Copy {
   }
 
   /// Puts the overrides into a new stack that inherits from `base`, whose costs for specific GPU
-  /// generations would otherwise take precedence. A null removes its field from `base` itself.
+  /// generations would otherwise take precedence. A null and a new "like" change `base` itself.
   Text derived_stack(const JsonValue& base, const FieldChanges& changes, int depth) {
     std::vector<std::pair<std::string, Text>> members = {{"\"like\": ", Text{}}};
-    FieldChanges removals;
+    FieldChanges of_base;
     for (const FieldChanges& change : changes.below)
-      if (change.only_removes()) {
-        removals.below.push_back(change);
+      if (change.only_removes() || change.key == "like") {
+        of_base.below.push_back(change);
       } else {
         for (const FieldChanges& inner : change.below)
-          if (inner.only_removes()) removals.at(change.key).below.push_back(inner);
+          if (inner.only_removes()) of_base.at(change.key).below.push_back(inner);
         members.emplace_back(quoted(change.key) + ": ",
                              member(change.key, std::nullopt, Part::kStack, &change, depth + 1));
       }
-    members.front().second = value(base, Part::kStack, &removals, depth + 1);
+    members.front().second = value(base, Part::kStack, &of_base, depth + 1);
     return joined('{', members, '}', depth);
   }
 

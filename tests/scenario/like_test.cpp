@@ -58,5 +58,19 @@ TEST(Like, ReportsAnErrorInTheFileThatHasItAndEndsALoop) {
   EXPECT_NE(error_of(R"({"like": "./own.json"})").find("refer to itself"), std::string::npos);
 }
 
+TEST(Like, IsOverriddenInAStackAndRefusedElsewhere) {
+  const std::string text = scenario_text(R"("gpt2-small")", R"({"like": "dgx-h100"})");
+  const auto changed = [&](const Changes& changes) {
+    return load_changed_scenario(text, kShipped, changes);
+  };
+  EXPECT_EQ(changed({"stack.like=transformers-liger"}).stack.name, "transformers-liger");
+  const Scenario own = changed({R"(stack={"like": "transformers", "attention": "unfused"})",
+                                "stack.like=transformers-liger"});
+  EXPECT_TRUE(own.software.chunked_loss);
+  EXPECT_FALSE(own.traits.flash_attention);
+  EXPECT_THROW(changed({"topology.like=dgx-a100"}), Error);
+  EXPECT_THROW(changed({"model.like=llama3-8b"}), Error);
+}
+
 }  // namespace
 }  // namespace stepcast
