@@ -330,5 +330,10 @@ TEST_F(LoadScenario, PureBf16OfTheStackYieldsToTheTraining) {
   EXPECT_EQ(adafactor.coded_input_warnings.at(0).code, "no_pure_bf16");
 }
 
+TEST_F(LoadScenario, AScheduleMayBeNamedAsReportsPrintIt) {
+  EXPECT_EQ(load({.plan = R"({"pp": 2, "schedule": "1f1b"})"}).plan.schedule, "one_f_one_b");
+  EXPECT_EQ(load({.plan = R"({"pp": 2, "schedule": "ZB-H1"})"}).plan.schedule, "zb_h1");
+}
+
 }  // namespace
 }  // namespace stepcast

@@ -4,6 +4,7 @@
 
 #include "sim/base/fields/name_list.h"
 #include "sim/base/nearest_name.h"
+#include "sim/base/text_encoding.h"
 #include "sim/plan/fields/plan_objects.h"
 #include "sim/plan/listed_schedule.h"
 #include "sim/plan/rank_grid.h"
@@ -490,6 +491,11 @@ Plan read_plan(JsonValue value, Problems& problems) {
   Fields fields(std::move(value), problems);
   Plan plan;
   read_fields(plan_fields(), fields, problems, plan);
+  // A schedule may be named as reports print it, such as "1F1B".
+  for (const Schedule& row : schedule_table())
+    if (!plan.schedule.empty() &&
+        lower_case(std::string(row.label.value_or(""))) == lower_case(plan.schedule))
+      plan.schedule = row.name;
   check_recompute_text(fields);
   check_rank_order(fields, plan);
   settle_stages(fields, plan);
