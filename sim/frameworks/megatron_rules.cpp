@@ -109,12 +109,6 @@ class MegatronCheck : public FrameworkCheck {
 
   void check_recurrent_layers() {
     const Mamba2& mamba = model_.mamba;
-    const std::int64_t ranks = plan_.tp * plan_.cp;
-    reject_if(
-        model_.delta_rule.key_heads % ranks != 0 || mamba.heads % ranks != 0 ||
-            (mamba.is_used() && mamba.groups % plan_.tp != 0),
-        plan_.cp > 1 ? "plan.cp" : "plan.tp",
-        "needs tp * cp to divide the heads of recurrent layers, and tp to divide Mamba's groups");
     if (!mamba.is_used() && !model_.delta_rule.is_used()) return;
     // For gated DeltaNet, pretrain_gpt.py fails in mtp_block_spec().
     reject_if(model_.more_predictions > 0, "model.mtp_num_layers",

@@ -244,13 +244,10 @@ class ScenarioReader {
   }
 
   std::size_t gpu_of(std::int64_t rank) const {
-    if (!gpus_.empty())
-      return static_cast<std::size_t>(rank) < gpus_.size() ? gpus_[static_cast<std::size_t>(rank)]
-                                                           : kNoGpu;
-    if (!placement_) return static_cast<std::size_t>(rank);
-    if (placement_->gpus.empty()) return static_cast<std::size_t>(placement_->first_gpu + rank);
+    const std::vector<std::uint32_t>& gpus = gpus_.empty() && placement_ ? placement_->gpus : gpus_;
     const auto place = static_cast<std::size_t>(rank);
-    return place < placement_->gpus.size() ? placement_->gpus[place] : kNoGpu;
+    if (!gpus.empty()) return place < gpus.size() ? gpus[place] : kNoGpu;
+    return static_cast<std::size_t>((placement_ ? placement_->first_gpu : 0) + rank);
   }
 
   void read_software() {
@@ -391,40 +388,43 @@ class ScenarioReader {
         std::make_shared<const Teacher>(read_teacher(value, std::move(model), problems_));
   }
 
-  void check_schedule(const JsonValue& plan) {
-    const auto schedule = plan.member("schedule");
-    if (!schedule || !schedule->is_string() || plan.member("schedule_rows")) return;
-    try {
-      if (is_schedule_file(scenario_.plan.schedule))
-        read_schedule_of(plan);
-      else
-        find_schedule(scenario_.plan.schedule);
-    } catch (const Error& error) {
-      for (const Problem& problem : error.problems())
-        problems_.add(problem.file.empty() ? schedule->problem(": " + problem.message) : problem);
-    }
-  }
-
-  /// Calls `read` with the path of the file that the field `key` of `training` names, if it does.
+  /// Calls `read` with the text of the field `key` of `object`, if it is a string. Errors without a
+  /// file are reported at that field.
   template <typename Read>
-  void read_named_file(const JsonValue& training, std::string_view key, Read read) {
-    const auto value = training.member(key);
+  void read_text_of(const JsonValue& object, std::string_view key, Read read) {
+    const auto value = object.member(key);
     if (!value || !value->is_string()) return;
     try {
-      read(path_from(folder_of(training), *value->as_string(), references_.shipped()));
+      read(*value->as_string());
     } catch (const Error& error) {
       for (const Problem& problem : error.problems())
         problems_.add(problem.file.empty() ? value->problem(": " + problem.message) : problem);
     }
   }
 
-  void read_files_of(const JsonValue& training) {
-    read_named_file(training, "expert_load", [&](const std::string& path) {
-      scenario_.training.expert_load = std::make_shared<const ExpertLoad>(
-          read_expert_load(read_json_file(path).root(), problems_));
+  std::string path_beside(const JsonValue& object, const std::string& name) const {
+    return path_from(folder_of(object), name, references_.shipped());
+  }
+
+  void check_schedule(const JsonValue& plan) {
+    if (plan.member("schedule_rows")) return;
+    read_text_of(plan, "schedule", [&](const std::string& name) {
+      if (is_schedule_file(name))
+        field_access::to_change(scenario_.plan.stages).schedule =
+            std::make_shared<const ListedSchedule>(read_schedule_file(path_beside(plan, name)));
+      else
+        find_schedule(scenario_.plan.schedule);
     });
-    read_named_file(training, "lengths", [&](const std::string& path) {
-      field_access::to_change(scenario_.training.lengths).listed = read_lengths_file(path);
+  }
+
+  void read_files_of(const JsonValue& training) {
+    read_text_of(training, "expert_load", [&](const std::string& name) {
+      scenario_.training.expert_load = std::make_shared<const ExpertLoad>(
+          read_expert_load(read_json_file(path_beside(training, name)).root(), problems_));
+    });
+    read_text_of(training, "lengths", [&](const std::string& name) {
+      field_access::to_change(scenario_.training.lengths).listed =
+          read_lengths_file(path_beside(training, name));
     });
   }
 
@@ -434,15 +434,6 @@ class ScenarioReader {
     SequenceLengths& lengths = field_access::to_change(scenario_.training.lengths);
     lengths.samples = scenario_.run.samples;
     lengths.epochs = scenario_.run.epochs;
-  }
-
-  /// The order of passes of a file beside the one that names it.
-  void read_schedule_of(const JsonValue& plan) {
-    StagePlan stages;
-    if (scenario_.plan.stages) stages = *scenario_.plan.stages;
-    stages.schedule = std::make_shared<const ListedSchedule>(read_schedule_file(
-        path_from(folder_of(plan), scenario_.plan.schedule, references_.shipped())));
-    scenario_.plan.stages = std::make_shared<const StagePlan>(std::move(stages));
   }
 
   Problems problems_;

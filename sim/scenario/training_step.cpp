@@ -47,38 +47,30 @@ void write(JsonWriter& json, const Traits& traits, const Plan& plan) {
 
 std::string training_step_json(const Scenario& scenario) {
   const Model& model = scenario.model;
-  if (!is_layer_stack(model))
-    throw Error(
-        ErrorKind::kUnsupported,
-        scenario.name +
+  const Training& training = scenario.training;
+  const auto reject_if = [&](bool condition, const char* reason) {
+    if (condition) throw Error(ErrorKind::kUnsupported, scenario.name + reason);
+  };
+  reject_if(!is_layer_stack(model),
             " trains a model defined by model.parts, which the JSON training step format does not "
             "support; use a scenario with a transformer");
-  if (!model.layer_runs.empty())
-    throw Error(ErrorKind::kUnsupported,
-                scenario.name +
-                    " has layers of several kinds, which the JSON training step format does not "
-                    "support; remove \"layers\" from the model");
-  if (model.attention_output_gate || model.has_sparse_attention() || model.residual_streams > 1 ||
-      model.experts.latent_size > 0 || model.activation == Activation::kSquaredRelu)
-    throw Error(ErrorKind::kUnsupported,
-                scenario.name +
-                    " has gated or sparse attention, latent experts or a squared ReLU, which the "
-                    "JSON training step format does not support; use another model");
-  if (scenario.plan.sites > 1 || scenario.plan.gradient_compression.is_used() ||
-      scenario.plan.servers.are_used() || scenario.training.teacher ||
-      scenario.training.smaller_weights)
-    throw Error(ErrorKind::kUnsupported,
-                scenario.name +
-                    " does not reduce plain gradients of all weights in every step, as the JSON "
-                    "training step format requires; remove \"teacher\", the plan's \"sites\", "
-                    "\"servers\" and \"gradient_compression\", and the training's \"frozen\", "
-                    "\"sparsity\" and \"fake_quantization\"");
-  const Training& training = scenario.training;
-  if (training.adapters || has_lengths(training) || is_dpo(training))
-    throw Error(ErrorKind::kUnsupported,
-                scenario.name +
-                    " is not a pretraining step, as the JSON training step format requires; remove "
-                    "the training's \"adapters\", \"lengths\" and \"objective\"");
+  reject_if(!model.layer_runs.empty(),
+            " has layers of several kinds, which the JSON training step format does not support; "
+            "remove \"layers\" from the model");
+  reject_if(model.attention_output_gate || model.has_sparse_attention() ||
+                model.residual_streams > 1 || model.experts.latent_size > 0 ||
+                model.activation == Activation::kSquaredRelu,
+            " has gated or sparse attention, latent experts or a squared ReLU, which the JSON "
+            "training step format does not support; use another model");
+  reject_if(scenario.plan.sites > 1 || scenario.plan.gradient_compression.is_used() ||
+                scenario.plan.servers.are_used() || training.teacher || training.smaller_weights,
+            " does not reduce plain gradients of all weights in every step, as the JSON training "
+            "step format requires; remove \"teacher\", the plan's \"sites\", \"servers\" and "
+            "\"gradient_compression\", and the training's \"frozen\", \"sparsity\" and "
+            "\"fake_quantization\"");
+  reject_if(training.adapters || has_lengths(training) || is_dpo(training),
+            " is not a pretraining step, as the JSON training step format requires; remove the "
+            "training's \"adapters\", \"lengths\" and \"objective\"");
   const Device& device = scenario.topology.device;
   JsonWriter json;
   json.begin_object();
