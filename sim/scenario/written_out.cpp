@@ -198,20 +198,16 @@ class Copy {
   }
 
   Text list(const JsonValue& value, Part part, const FieldChanges* changes, int depth) {
-    FieldChanges by_index = changes ? *changes : FieldChanges{};
+    std::vector<FieldChanges> unused = changes ? changes->below : std::vector<FieldChanges>{};
     const std::vector<JsonValue> given = value.elements();
     std::vector<std::pair<std::string, Text>> elements;
     for (std::size_t i = 0; i < given.size(); ++i) {
-      const auto change = std::ranges::find(by_index.below, std::to_string(i), &FieldChanges::key);
-      if (change == by_index.below.end()) {
-        elements.emplace_back("", this->value(given[i], part, nullptr, depth + 1));
-        continue;
-      }
-      if (!change->value || !change->value->is_null())
-        elements.emplace_back("", member("", given[i], part, &*change, depth + 1));
-      by_index.below.erase(change);
+      const FieldChanges* const change = change_within(changes, std::to_string(i));
+      if (change) unused.erase(std::ranges::find(unused, change->key, &FieldChanges::key));
+      if (!change || !change->value || !change->value->is_null())
+        elements.emplace_back("", member("", given[i], part, change, depth + 1));
     }
-    for (const FieldChanges& change : by_index.below)
+    for (const FieldChanges& change : unused)
       problems_.add(value.problem(" is a list of " + std::to_string(given.size()) +
                                   " and has no element " + change.key +
                                   "; count from [0], or set the whole list"));
@@ -227,8 +223,7 @@ class Copy {
       members.emplace_back(quoted(key) + ": ", this->member(key, member, part, change, depth + 1));
       if (part == Part::kPlan && key == "schedule") schedule = change ? change->value : member;
     };
-    const auto change_of = [&](std::string_view key) { return change_within(changes, key); };
-    if (const FieldChanges* sites = change_of("data_centers");
+    if (const FieldChanges* sites = change_within(changes, "data_centers");
         part == Part::kTopology && value && sites && sites->value && sites->value->is_array()) {
       FieldChanges rest = *changes;
       rest.at("data_centers").value.reset();
@@ -237,12 +232,12 @@ class Copy {
     if (part == Part::kTopology && changes && value)
       value = value->over(*value, outdated_topology_keys(*value, changes->paths()));
     const std::vector<std::string> keys = value ? value->keys() : std::vector<std::string>{};
-    if (value && !change_of("name")) add_name(*value, part, members);
+    if (value && !change_within(changes, "name")) add_name(*value, part, members);
     for (const std::string& key : keys)
       // The other releases would undo the overrides.
       if (part != Part::kScenario ||
           (key != "quote" && (key != "other_releases" || !changes || changes->below.empty())))
-        add(key, value->member(key), change_of(key));
+        add(key, value->member(key), change_within(changes, key));
     if (changes)
       for (const FieldChanges& change : changes->below)
         if (std::ranges::find(keys, change.key) == keys.end() &&

@@ -12,7 +12,6 @@
 #include "sim/plan/expert_load.h"
 #include "sim/plan/fields/fields.h"
 #include "sim/plan/rules/divisors.h"
-#include "sim/plan/rules/schedule_rules.h"
 #include "sim/plan/schedules/schedules.h"
 #include "sim/plan/stage_plan.h"
 
@@ -137,15 +136,16 @@ class ExpertCheck {
   /// schedule that pairs forward and backward passes.
   void check_overlap() {
     if (!plan_.experts.overlap) return;
-    const auto refuse = [&](const std::string& why) { add("ep_overlap", why); };
-    if (grid_.ranks == 1) return refuse("requires expert parallelism, but ep = 1; remove it");
-    const bool alone = is_plain_accumulation(plan_);
+    if (grid_.ranks == 1)
+      return add("ep_overlap", "requires expert parallelism, but ep = 1; remove it");
     const bool listed = plan_.stages && plan_.stages->schedule;
-    if (!alone && !listed && !pairs_passes(plan_.schedule))
-      refuse("needs forward and backward passes in pairs, which schedule \"" + plan_.schedule +
-             "\" with pp = " + whole_text(plan_.pp) +
-             " does not have; use \"interleaved\", \"dualpipe\" or \"dualpipe_v\", or pp = 1 with "
-             "\"one_f_one_b\"");
+    if (!is_plain_accumulation(plan_) && !listed &&
+        !schedule_properties(plan_.schedule).pairs_passes)
+      add("ep_overlap",
+          "needs forward and backward passes in pairs, which schedule \"" + plan_.schedule +
+              "\" with pp = " + whole_text(plan_.pp) +
+              " does not have; use \"interleaved\", \"dualpipe\" or \"dualpipe_v\", or pp = 1 with "
+              "\"one_f_one_b\"");
   }
 
   void check_capacity() {

@@ -169,7 +169,6 @@ class ScheduleCheck {
 }  // namespace
 
 bool takes_chunks(std::string_view schedule) { return schedule_properties(schedule).chunks != 1; }
-bool pairs_passes(std::string_view schedule) { return schedule_properties(schedule).pairs_passes; }
 
 bool batch_divides(const Plan& plan, const Training& training) {
   return training.global_batch_size % (plan.dp * plan.micro_batch_size) == 0;

@@ -13,10 +13,6 @@ namespace stepcast {
 
 /// Returns whether the schedule uses virtual stages (Plan::virtual_stages).
 bool takes_chunks(std::string_view schedule);
-/// Returns whether the pipeline schedule can run one microbatch's forward pass together with
-/// another's backward pass. plan.ep_overlap needs such pairs to overlap MoE dispatch and combine
-/// with compute.
-bool pairs_passes(std::string_view schedule);
 
 /// Returns the number of microbatches that a pipeline stage runs per training step, rounded down if
 /// dp * micro_batch_size does not divide the global batch size.

@@ -232,7 +232,8 @@ void PlanSpace::visit_grid(const Plan& plan, const Visit& visit,
     for (const bool overlaps : {false, true}) {
       if (!tries_ep_overlap && overlaps != plan.experts.overlap) continue;
       for (const Plan& pipeline : simple) {
-        if (overlaps && plan.pp > 1 && !pairs_passes(pipeline.schedule)) continue;
+        if (overlaps && plan.pp > 1 && !schedule_properties(pipeline.schedule).pairs_passes)
+          continue;
         Plan member = with_pipeline(setting, pipeline);
         member.experts.overlap = overlaps;
         if (is_too_large && is_too_large(member) ? is_listed(member) : is_member(member))
