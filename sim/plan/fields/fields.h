@@ -17,6 +17,10 @@ inline constexpr std::string_view kExpertFields = "experts", kReplicaFields = "r
 
 inline constexpr std::string_view kStageBalances[] = {"uniform", "ends_minus_one", "balanced",
                                                       "by_compute_cost"};
+inline constexpr std::string_view kStageBalanceText =
+    "How layers are assigned to stages: `uniform` equally; `ends_minus_one` with one fewer on the "
+    "first and the last; `balanced` with the remainder on the first ones; `by_compute_cost` at "
+    "equal shares of the FLOPs";
 
 /// Bit flags for the kinds of intermediate result that a plan search caches. The FieldRow of each
 /// plan field has the flags of the results that depend on that field, and plan_key() uses them to

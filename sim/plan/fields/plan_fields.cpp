@@ -228,11 +228,7 @@ constexpr FieldRow<Plan> kPlanFields[] = {
         "embedding_as_layer", "The embedding counts as a layer when layers are assigned to stages"),
     stages<&StagePlan::loss_as_layer>(
         "loss_as_layer", "The loss counts as a layer when layers are assigned to stages"),
-    field<&Plan::stage_balance>(
-        "stage_balance",
-        "How layers are assigned to stages: `uniform` equally; `ends_minus_one` with one fewer on "
-        "the first and the last; `balanced` with the remainder on the first ones; "
-        "`by_compute_cost` at equal shares of the FLOPs")
+    field<&Plan::stage_balance>("stage_balance", kStageBalanceText)
         .one_of(choices_in<kStageBalances>)
         .by_default("the stack's")
         .summarized(not_in_summary),

@@ -13,11 +13,7 @@ constexpr FieldRow<Traits> kTraitFields[] = {
         "Attention is one fused kernel; otherwise the scores are written to memory"),
     field<&Traits::attention_dropout>("attention_dropout",
                                       "Unfused attention saves a dropout mask for the scores"),
-    field<&Traits::stage_balance>(
-        "stage_balance",
-        "How layers are assigned to stages: `uniform` equally; `ends_minus_one` with one fewer on "
-        "the first and the last; `balanced` with the remainder on the first ones; "
-        "`by_compute_cost` at equal shares of the FLOPs")
+    field<&Traits::stage_balance>("stage_balance", kStageBalanceText)
         .one_of(choices_in<kStageBalances>),
     field<&Traits::scatter_gather_p2p>(
         "scatter_gather_p2p",
