@@ -5,6 +5,7 @@
 #include "sim/cost/captured_profile.h"
 #include "sim/plan/rules/server_rules.h"
 #include "sim/predict/step_limits.h"
+#include "sim/program/split_by_device.h"
 #include "sim/scenario/stack_domain.h"
 #include "sim/workload/recorded_step.h"
 
@@ -34,10 +35,15 @@ std::int64_t optimizer_threads(const Scenario& scenario) {
   return uses_torchrun && std::min(scenario.num_gpus, scenario.topology.node.gpus) > 1 ? 1 : 0;
 }
 
-HostSpeed host_speed(const Topology& topology, const Device& device) {
+HostSpeed host_speed(const Scenario& scenario, const Device& device) {
+  const Topology& topology = scenario.topology;
+  const auto has_device = [&](const NodeGroup& group) { return group.device.name == device.name; };
+  std::vector<NodeGroup> groups = topology.groups_for(scenario.num_gpus);
+  // A job that lists its GPUs on a shared cluster may skip nodes.
+  if (std::ranges::none_of(groups, has_device)) groups = topology.all_groups();
   std::optional<HostSpeed> slowest;
-  for (const NodeGroup& group : topology.all_groups()) {
-    if (group.device.name != device.name) continue;
+  for (const NodeGroup& group : groups) {
+    if (!has_device(group)) continue;
     const auto ranks = static_cast<double>(group.node.gpus);
     const HostSpeed here{.link = group.node.host_link / static_cast<double>(topology.ranks_per_gpu),
                          .memory_bandwidth = group.node.host_memory_bandwidth / ranks,
@@ -62,7 +68,7 @@ std::vector<CostModel> cost_models(const Scenario& scenario) {
         scenario.model.head_dim % 8 == 0)
       stack.misaligned_head_factor = 1;
     limit_overlap_costs(stack, scenario.topology, device);
-    HostSpeed host = host_speed(scenario.topology, device);
+    HostSpeed host = host_speed(scenario, device);
     host.threads = optimizer_threads(scenario);
     models.emplace_back(device,
                         scenario.recorded
@@ -74,6 +80,15 @@ std::vector<CostModel> cost_models(const Scenario& scenario) {
   for (const DeviceKind& kind : scenario.further_devices)
     add(kind.device, kind.device_profile, kind.network_profile, kind.stack);
   return models;
+}
+
+Job on_own_devices(const Scenario& scenario, Job job) {
+  if (scenario.further_devices.empty()) return job;
+  std::vector<std::string> names = {scenario.topology.device.name};
+  for (const DeviceKind& kind : scenario.further_devices) names.push_back(kind.device.name);
+  std::vector<std::uint32_t> devices = scenario.device_of_rank;
+  devices.resize(job.ranks.size());  // A repaired plan may use fewer GPUs.
+  return split_by_device(std::move(job), devices, names);
 }
 
 std::int64_t num_ranks(const Scenario& scenario) {

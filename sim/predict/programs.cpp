@@ -6,10 +6,10 @@
 #include "sim/lowering/lower.h"
 #include "sim/lowering/step.h"
 #include "sim/plan/microbatches.h"
+#include "sim/predict/hardware.h"
 #include "sim/predict/recompute_to_fit.h"
 #include "sim/predict/slowest_cp_rank.h"
 #include "sim/predict/stage_memory.h"
-#include "sim/program/split_by_device.h"
 #include "sim/program/verify.h"
 #include "sim/workload/recorded_step.h"
 
@@ -65,10 +65,7 @@ Job lower_scenario(const Scenario& scenario, ProgramUse use) {
       const std::vector<std::string> findings = verify(job);
       STEPCAST_CHECK(findings.empty(), "lowering wrote an unsound program: " + findings.front());
     }
-    if (scenario.further_devices.empty()) return job;
-    std::vector<std::string> names = {scenario.topology.device.name};
-    for (const DeviceKind& kind : scenario.further_devices) names.push_back(kind.device.name);
-    return split_by_device(std::move(job), scenario.device_of_rank, names);
+    return on_own_devices(scenario, std::move(job));
   });
 }
 

@@ -13,6 +13,7 @@
 #include "sim/plan/stage_plan.h"
 #include "sim/predict/described/workload_regime.h"
 #include "sim/predict/facts.h"
+#include "sim/predict/hardware.h"
 #include "sim/predict/host_memory.h"
 #include "sim/workload/recorded_step.h"
 
@@ -48,8 +49,9 @@ Bytes all_to_all_buffers(std::int64_t ranks, std::int64_t stride, std::int64_t n
 }
 
 /// Returns the memory outside the allocator: the CUDA context and NCCL's buffers.
-Bytes context_of(const StackProfile& stack, const Plan& plan, std::int64_t nvlink_gpus) {
+Bytes context_of(const StackProfile& stack, const Plan& plan, const Node& node) {
   if (stack.communicator_memory == Bytes(0)) return stack.context_memory;
+  const std::int64_t nvlink_gpus = node.intra == IntraNode::kNvswitch ? node.gpus : 0;
   const ExpertPlan& experts = plan.experts;
   const bool uses_nccl = experts.dispatcher == ExpertPlan::Dispatcher::kAllToAll;
   return stack.context_memory + Bytes(stack.communicator_memory.value() * num_communicators(plan)) +
@@ -59,14 +61,10 @@ Bytes context_of(const StackProfile& stack, const Plan& plan, std::int64_t nvlin
          all_to_all_buffers(plan.head_ranks(), plan.tp, nvlink_gpus);
 }
 
-std::int64_t nvlink_gpus_of(const Topology& topology) {
-  return topology.node.intra == IntraNode::kNvswitch ? topology.node.gpus : 0;
-}
-
-/// Returns the host memory per rank on the node type that has the least.
-Bytes host_memory_of_rank(const Topology& topology) {
+/// Returns the host memory per rank on the job's node type that has the least.
+Bytes host_memory_of_rank(const Scenario& scenario) {
   std::optional<Bytes> least;
-  for (const NodeGroup& group : topology.all_groups()) {
+  for (const NodeGroup& group : scenario.topology.groups_for(scenario.num_gpus)) {
     const Bytes here = group.node.host_memory / group.node.gpus;
     least = std::min(least.value_or(here), here);
   }
@@ -88,11 +86,9 @@ Fit verdict_on(const StageMemory& stage) {
                                                                           : Fit::kFits;
 }
 
-/// Corrects the memory use of `stage` using the user's measured runs, and sets its 90 % interval.
-/// Corrected sizes are clamped to at least the size of the weights.
-StageMemory with_evidence(StageMemory stage, Regime regime, const Software& software) {
-  regime.transient_memory = stage.transient_share();
-  const Correction correction = memory_correction(regime, software.measured_runs);
+/// Applies the `correction` from the user's measured runs to `stage`, and sets its 90 % interval
+/// and its verdict. Corrected sizes are clamped to at least the size of the weights.
+StageMemory with_evidence(StageMemory stage, const Correction& correction) {
   const Bytes weights = stage.peak.resident[static_cast<std::size_t>(BufferCategory::kParameters)];
   const auto scaled = [&](Bytes size, double factor) {
     return std::max(Bytes(std::llround(static_cast<double>(size.value()) * factor)), weights);
@@ -114,14 +110,14 @@ StageMemory with_evidence(StageMemory stage, Regime regime, const Software& soft
   return stage;
 }
 
-}  // namespace
-
-StageMemory assess_memory(const Program& program, const StackProfile& stack, Bytes capacity,
-                          Bytes host_capacity, const Plan& plan, std::int64_t nvlink_gpus) {
+/// Returns the memory use of a described rank's `program` on a GPU with `capacity`. `plan`
+/// determines the NCCL buffers and the extra fragmentation from MoE routing.
+StageMemory walked_stage(const Scenario& scenario, const Plan& plan, const Program& program,
+                         Bytes capacity) {
+  const StackProfile& stack = stack_on(scenario, program.device);
   const double of_routing = routes_varying_sizes(plan) ? stack.expert_fragmentation : 1;
-  const Bytes context = context_of(stack, plan, nvlink_gpus) + program.library_buffers;
+  const Bytes context = context_of(stack, plan, scenario.topology.node) + program.library_buffers;
   StageMemory stage;
-  stage.name = program.name;
   stage.peak = walk_memory(program);
   const auto fragmented = [&](Bytes moving, double further) {
     const double factor = stack.fragmentation * further;
@@ -156,26 +152,9 @@ StageMemory assess_memory(const Program& program, const StackProfile& stack, Byt
   stage.reserved = (cached > available ? needed : cached) + context;
   stage.releasable =
       std::max(stage.reserved - needed - context, Bytes(0)) + program.evictable - paged;
-  stage.capacity = capacity;
-  stage.host_capacity = host_capacity;
   add_host_memory(program, paged, stage);
-  stage.fit = verdict_on(stage);
   return stage;
 }
-
-std::vector<std::string> unmodelled_savings(const Scenario& scenario) {
-  std::vector<std::string> savings;
-  // Do not offer partial recomputation as a way to fit in memory if the step runs as a CUDA graph.
-  // The graph's memory pool, which is also not modeled, takes more memory than the recomputation
-  // would save.
-  if (!scenario.recorded && scenario.stack.partial_recompute && !scenario.plan.says_recompute &&
-      !scenario.stack.captured &&
-      with_cheap_recompute(scenario, scenario.plan).recompute != Recompute::kNone)
-    savings.emplace_back("recomputing some modules only");
-  return savings;
-}
-
-namespace {
 
 bool is_pass(const Block& block) {
   return block.name.starts_with("forward.") || block.name.starts_with("backward.") ||
@@ -205,39 +184,63 @@ std::string place_in_file(const ListedSchedule& file, const Program& program, st
 /// Returns the memory use of a captured rank, by replaying its allocation `log` through a model of
 /// the caching allocator.
 StageMemory replayed_stage(const Scenario& scenario, const Program& program,
-                           const AllocationLog& log) {
+                           const AllocationLog& log, Bytes capacity) {
   std::set<std::string_view> parallelisms;
   for (const ChannelRow& row : program.channels) parallelisms.insert(row.report_key);
   const Bytes context =
       scenario.stack.context_memory +
       Bytes(scenario.stack.communicator_memory.value() * std::ssize(parallelisms));
   StageMemory stage;
-  stage.name = program.name;
-  stage.capacity = memory_of_rank(scenario, 0);
-  stage.host_capacity = host_memory_of_rank(scenario.topology);
   add_host_memory(program, Bytes(0), stage);
-  const ReplayedMemory replayed = replay_allocator(log, stage.capacity - context);
+  const ReplayedMemory replayed = replay_allocator(log, capacity - context);
   stage.peak = replayed.peak;
   stage.held = replayed.reserved;
   stage.reserved = (replayed.releases_cache ? replayed.needed : replayed.reserved) + context;
   stage.releasable = std::max(stage.reserved - replayed.needed - context, Bytes(0));
-  stage.releases_cache = replayed.releases_cache && stage.reserved <= stage.capacity;
+  stage.releases_cache = replayed.releases_cache && stage.reserved <= capacity;
   return stage;
 }
 
-StageMemory assess_stage(const Scenario& scenario, const Job& job, std::size_t index) {
+/// Returns the memory use of program `index` of `job`. A nonzero `budget` limits the capacity.
+StageMemory assess_stage(const Scenario& scenario, const Plan& plan, const Job& job,
+                         std::size_t index, Regime regime, Bytes budget = Bytes(0)) {
   const Program& program = job.programs[index];
-  if (scenario.recorded && index < scenario.recorded->allocations.size())
-    return replayed_stage(scenario, program, scenario.recorded->allocations[index]);
-  StageMemory stage = assess_memory(
-      program, stack_on(scenario, program.device), memory_of_rank(scenario, program.device),
-      host_memory_of_rank(scenario.topology), scenario.plan, nvlink_gpus_of(scenario.topology));
-  if (const auto& stages = scenario.plan.stages; stages && stages->schedule)
-    stage.peak.cause += ", in " + place_in_file(*stages->schedule, program, stage.peak.call);
-  return stage;
+  const auto within = [&](Bytes capacity) {
+    return scenario.recorded && index < scenario.recorded->allocations.size()
+               ? replayed_stage(scenario, program, scenario.recorded->allocations[index], capacity)
+               : walked_stage(scenario, plan, program, capacity);
+  };
+  Bytes capacity = memory_of_rank(scenario, program.device);
+  if (budget > Bytes(0)) capacity = std::min(capacity, budget);
+  StageMemory stage = within(capacity);
+  stage.name = program.name;
+  stage.capacity = capacity;
+  stage.host_capacity = host_memory_of_rank(scenario);
+  if (plan.stages && plan.stages->schedule)
+    stage.peak.cause += ", in " + place_in_file(*plan.stages->schedule, program, stage.peak.call);
+  regime.transient_memory = stage.transient_share();
+  const Correction correction = memory_correction(regime, scenario.software.measured_runs);
+  // To the allocator, a job that is smaller by some factor is like a GPU that is larger by it.
+  if (correction.factor < 1 && stage.occupied_share() >= 1)
+    stage.releases_cache =
+        within(Bytes(std::llround(static_cast<double>(capacity.value()) / correction.factor)))
+            .releases_cache;
+  return with_evidence(std::move(stage), correction);
 }
 
 }  // namespace
+
+std::vector<std::string> unmodelled_savings(const Scenario& scenario) {
+  std::vector<std::string> savings;
+  // Do not offer partial recomputation as a way to fit in memory if the step runs as a CUDA graph.
+  // The graph's memory pool, which is also not modeled, takes more memory than the recomputation
+  // would save.
+  if (!scenario.recorded && scenario.stack.partial_recompute && !scenario.plan.says_recompute &&
+      !scenario.stack.captured &&
+      with_cheap_recompute(scenario, scenario.plan).recompute != Recompute::kNone)
+    savings.emplace_back("recomputing some modules only");
+  return savings;
+}
 
 Plan with_cheap_recompute(const Scenario& scenario, Plan plan) {
   using enum LayerModule;
@@ -262,7 +265,7 @@ std::vector<StageMemory> assess_memory(const Scenario& scenario, const Job& job,
                                        const Regime& regime) {
   std::vector<StageMemory> stages;
   for (std::size_t i = 0; i < job.programs.size(); ++i)
-    stages.push_back(with_evidence(assess_stage(scenario, job, i), regime, scenario.software));
+    stages.push_back(assess_stage(scenario, scenario.plan, job, i, regime));
   for (StageMemory& stage : stages)
     if (stage.share() <= kDoesNotFitFrom + kUncertainExcess && stage.fits_on_host())
       stage.fit = std::min(stage.fit, Fit::kMayFit);
@@ -298,6 +301,15 @@ std::optional<std::int64_t> memory_cp_rank(const Plan& plan) {
   return plan.cp > 1 ? std::optional(plan.cp - 1) : std::nullopt;
 }
 
+Job lower_for_memory(const Scenario& scenario, Plan plan) {
+  LoweringRows rows;
+  rows.context = memory_cp_rank(plan);
+  rows.without_operands = true;
+  if (plan.recompute == Recompute::kToFit) plan.recompute = Recompute::kFull;
+  return on_own_devices(scenario,
+                        lower(scenario.model, plan, scenario.training, scenario.traits, rows));
+}
+
 double memory_risk(const std::vector<StageMemory>& stages) {
   double chance = 0;
   for (const StageMemory& stage : stages)
@@ -310,23 +322,11 @@ bool fits_in_memory(const Scenario& scenario, const Plan& plan, Bytes budget) {
 }
 
 std::optional<double> memory_risk(const Scenario& scenario, const Plan& plan, Bytes budget) {
-  Bytes capacity = memory_of_rank(scenario, 0);
-  for (std::uint32_t device = 1; device <= scenario.further_devices.size(); ++device)
-    capacity = std::min(capacity, memory_of_rank(scenario, device));
-  if (budget > Bytes(0)) capacity = std::min(capacity, budget);
-  LoweringRows rows;
-  rows.context = memory_cp_rank(plan);
-  rows.without_operands = true;
-  Plan tried = plan;
-  if (plan.recompute == Recompute::kToFit) tried.recompute = Recompute::kFull;
-  const Job job = lower(scenario.model, tried, scenario.training, scenario.traits, rows);
+  const Job job = lower_for_memory(scenario, plan);
   const Regime regime = workload_regime(scenario, plan);
   std::vector<StageMemory> stages;
-  for (const Program& program : job.programs) {
-    const StageMemory stage =
-        assess_memory(program, scenario.stack, capacity, host_memory_of_rank(scenario.topology),
-                      plan, nvlink_gpus_of(scenario.topology));
-    stages.push_back(with_evidence(stage, regime, scenario.software));
+  for (std::size_t i = 0; i < job.programs.size(); ++i) {
+    stages.push_back(assess_stage(scenario, plan, job, i, regime, budget));
     if (stages.back().fit == Fit::kDoesNotFit) return std::nullopt;
   }
   return memory_risk(stages);

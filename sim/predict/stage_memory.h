@@ -46,12 +46,11 @@ struct StageMemory {
   /// measured runs. Blocks cached for FSDP2's streams are included only if the GPU has space for
   /// them.
   Bytes reserved;
-  /// The 90 % interval of `reserved`. Only the overload of assess_memory() for a job sets it.
-  Bytes reserved_low, reserved_high;
-  Bytes held;           ///< the peak of torch.cuda.memory_reserved()
-  Bytes capacity;       ///< device memory available to a rank
-  Bytes on_host;        ///< host memory used by a rank
-  Bytes host_capacity;  ///< host memory available to a rank
+  Bytes reserved_low, reserved_high;  ///< the 90 % interval of `reserved`
+  Bytes held;                         ///< the peak of torch.cuda.memory_reserved()
+  Bytes capacity;                     ///< device memory available to a rank
+  Bytes on_host;                      ///< host memory used by a rank
+  Bytes host_capacity;                ///< host memory available to a rank
   /// The 90 % interval of `on_host`. It is 0 if the rank offloads nothing.
   Bytes on_host_low, on_host_high;
   HostParts host_parts;  ///< adds up to `on_host`
@@ -95,14 +94,6 @@ inline constexpr double kSafeChance = 0.05;
 /// Returns the chance that any of `stages` runs out of memory, on its GPU or on the host.
 double memory_risk(const std::vector<StageMemory>& stages);
 
-/// Returns the memory use of `program`. `capacity` and `host_capacity` are the device and host
-/// memory available to one rank. `plan` determines the NCCL buffers and the extra fragmentation
-/// from MoE routing. `nvlink_gpus` is the number of GPUs in the NVLink domain, or 0 without an
-/// NVSwitch.
-StageMemory assess_memory(const Program& program, const StackProfile& stack, Bytes capacity,
-                          Bytes host_capacity = Bytes(0), const Plan& plan = {},
-                          std::int64_t nvlink_gpus = 0);
-
 /// Returns descriptions of memory optimizations that the scenario's software may apply but that the
 /// prediction omits. They reduce only transient memory, not resident memory. The list is usually
 /// empty.
@@ -131,9 +122,12 @@ Plan with_cheap_recompute(const Scenario& scenario, Plan plan);
 /// parallelism. One rank suffices, because all need the same memory.
 std::optional<std::int64_t> memory_cp_rank(const Plan& plan);
 
-/// Returns whether every stage fits in memory if the scenario uses `plan`. With several device
-/// types, uses the smallest GPU memory. A nonzero `budget` further limits the memory per rank.
-/// `plan` must pass check_plan(). Throws the errors of lower().
+/// Builds unverified programs for assess_memory(). `plan` must pass check_plan(), and "to_fit"
+/// counts as full recomputation. Throws the errors of lower().
+Job lower_for_memory(const Scenario& scenario, Plan plan);
+
+/// Returns whether every stage fits in the memory of its GPUs if the scenario uses `plan`, as
+/// lower_for_memory() builds it. A nonzero `budget` further limits the memory per rank.
 bool fits_in_memory(const Scenario& scenario, const Plan& plan, Bytes budget = Bytes(0));
 /// Like fits_in_memory(), but returns the chance of running out, or nothing if `plan` does not fit.
 std::optional<double> memory_risk(const Scenario& scenario, const Plan& plan,

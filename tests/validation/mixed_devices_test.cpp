@@ -2,6 +2,7 @@
 #include <gtest/gtest.h>
 
 #include "sim/base/file_io.h"
+#include "sim/predict/hardware.h"
 #include "sim/stepcast.h"
 #include "tests/support/scratch_folder.h"
 
@@ -161,6 +162,44 @@ TEST(MixedDevices, JobsRunOnTheDevicesOfTheirPlaces) {
   };
   EXPECT_NEAR(prediction.jobs[0].step_time / alone("dgx-a100-80g"), 1, 1e-12);
   EXPECT_NEAR(prediction.jobs[1].step_time / alone("dgx-h100"), 1, 1e-12);
+}
+
+TEST(MixedDevices, EachStageHasTheMemoryOfItsOwnGpus) {
+  Scenario scenario =
+      parse_scenario(small_scenario(small_cluster(), R"({"pp": 2, "dp": 2})"), kShipped);
+  const std::vector<StageMemory> stages = predict_memory(scenario).memory;
+  ASSERT_NE(stages[0].reserved, stages[1].reserved);
+  // With just enough memory for each stage, the larger stage exceeds the smaller GPU.
+  scenario.topology.device.memory_capacity = stages[0].reserved;
+  scenario.further_devices[0].device.memory_capacity = stages[1].reserved;
+  EXPECT_TRUE(fits_in_memory(scenario, scenario.plan));
+}
+
+/// Two nodes of two GPUs, and a third whose host is five times as slow and has 8 GB.
+constexpr const char* kUnequalHosts = R"({"name": "hosts", "device": "A100-SXM-80GB",
+    "device_profile": "a100-80g", "network_profile": "nccl-ib", "source": "test",
+    "fabric": {"kind": "single_switch"}, "node_groups": [
+      {"num_nodes": 2, "node": {"gpus": 2, "intra": "nvswitch", "intra_bandwidth": "300 GB/s",
+          "nics": 2, "nic_bandwidth": "200 Gb/s", "host_memory": "100 GB", "cpu_speed": 1}},
+      {"num_nodes": 1, "node": {"gpus": 2, "intra": "nvswitch", "intra_bandwidth": "300 GB/s",
+          "nics": 2, "nic_bandwidth": "200 Gb/s", "host_memory": "8 GB", "cpu_speed": 0.2}}]})";
+
+TEST(MixedDevices, OnlyTheHostsOfTheJobCount) {
+  const ScratchFolder folder;
+  const auto expect_hosts = [&](const std::string& first_gpu, double speed, Bytes per_rank) {
+    const std::string jobs = R"(, "jobs": [{"name": "a", "first_gpu": )" + first_gpu +
+                             R"(, "scenario": )" + small_scenario(kUnequalHosts, kFourRanks) +
+                             "}]}";
+    const Scenario scenario =
+        load_shared_cluster(folder.write("jobs.json", R"({"topology": )" + (kUnequalHosts + jobs)),
+                            kShipped)
+            .jobs[0]
+            .scenario;
+    EXPECT_EQ(host_speed(scenario, scenario.topology.device).cpu_speed, speed);
+    EXPECT_EQ(predict_memory(scenario).memory[0].host_capacity, per_rank);
+  };
+  expect_hosts("0", 1, Bytes(50'000'000'000));
+  expect_hosts("2", 0.2, Bytes(4'000'000'000));
 }
 
 TEST(MixedDevices, AProfileOfTheScenarioIsForOneDevice) {

@@ -83,10 +83,10 @@ void require_batch(const RankHeader& header, const StepFacts& facts, const JsonV
 
 /// Removes the work of a CPU optimizer from `record` if the topology lacks the bandwidth that times
 /// it. Returns whether there was any to remove.
-bool drop_untimed_cpu_optimizer(Record& record, const Topology& topology) {
-  if (std::ranges::all_of(topology.all_groups(), [](const NodeGroup& group) {
-        return group.node.host_memory_bandwidth > BytesPerSec{};
-      }))
+bool drop_untimed_cpu_optimizer(Record& record, const Scenario& scenario) {
+  if (std::ranges::all_of(
+          scenario.topology.groups_for(scenario.num_gpus),
+          [](const NodeGroup& group) { return group.node.host_memory_bandwidth > BytesPerSec{}; }))
     return false;
   bool had_work = false;
   for (RankRecord& rank : record.ranks)
@@ -105,7 +105,7 @@ RecordedStep step_in_scenario(Record record, RecordOrigin origin, Scenario& scen
   // captured scripts.
   Regime regime = cluster_regime(scenario, "");
   regime.is_calibrated = true;
-  const bool lacks_cpu_time = drop_untimed_cpu_optimizer(record, scenario.topology);
+  const bool lacks_cpu_time = drop_untimed_cpu_optimizer(record, scenario);
   const ProfiledCalls profiled =
       profiled_calls(record, scenario.topology.device, scenario.device_profile);
   const TimedOperators& timed = profiled.timed;

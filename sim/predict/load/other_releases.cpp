@@ -4,7 +4,6 @@
 #include <cmath>
 
 #include "sim/base/quantity_text.h"
-#include "sim/lowering/lower.h"
 #include "sim/predict/load/load_scenario.h"
 #include "sim/predict/stage_memory.h"
 #include "sim/scenario/references.h"
@@ -47,10 +46,7 @@ std::optional<StageMemory> decisive_stage(const std::string& name_or_path, const
                                           std::span<const std::string> changes) {
   try {
     const Scenario scenario = load_changed_scenario(name_or_path, library, changes);
-    LoweringRows rows;
-    rows.context = memory_cp_rank(scenario.plan);
-    rows.without_operands = true;
-    const Job job = lower(scenario.model, scenario.plan, scenario.training, scenario.traits, rows);
+    const Job job = lower_for_memory(scenario, scenario.plan);
     return std::ranges::max(assess_memory(scenario, job), {}, [](const StageMemory& stage) {
       return std::pair(stage.fit, stage.share());
     });
