@@ -37,11 +37,6 @@ std::string fit_clause(Fit fit) {
   return kClauses[static_cast<std::size_t>(fit)];
 }
 
-double out_of_memory_chance(const Report& report) {
-  return std::ranges::max(report.memory, {}, &StageMemory::out_of_memory_chance)
-      .out_of_memory_chance;
-}
-
 std::string chance_text(const Report& report) {
   const bool is_open = std::ranges::any_of(report.memory, [&](const StageMemory& stage) {
     const bool is_close = report.fit != Fit::kDoesNotFit && stage.occupied_share() > kTightFrom;
@@ -49,7 +44,8 @@ std::string chance_text(const Report& report) {
            (stage.reserved_low <= stage.capacity && stage.capacity <= stage.reserved_high);
   });
   if (!is_open) return "";
-  return chance_text(out_of_memory_chance(report));
+  return chance_text(
+      std::ranges::max(report.memory, {}, &StageMemory::out_of_memory_chance).out_of_memory_chance);
 }
 
 std::string chance_text(double chance) {

@@ -20,11 +20,9 @@ std::string expected_step_text(const Report& report);
 /// Returns the memory verdict as a clause that ends a headline, such as "and it fits".
 std::string fit_clause(Fit fit);
 
-/// Returns the chance that any rank runs out of GPU memory. The errors of the ranks are taken to be
-/// the same, so it is the largest chance of one.
-double out_of_memory_chance(const Report& report);
-/// Formats that chance, "30 % chance of running out", if the verdict is "tight" or "may fit", or if
-/// the interval of a rank contains its capacity. Otherwise returns "".
+/// Formats the largest chance that a rank runs out of GPU memory, "30 % chance of running out", if
+/// the verdict is "tight" or "may fit", or if the interval of a rank contains its capacity.
+/// Otherwise returns "".
 std::string chance_text(const Report& report);
 /// Formats any chance in these words.
 std::string chance_text(double chance);

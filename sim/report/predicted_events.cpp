@@ -8,8 +8,8 @@ namespace stepcast {
 namespace {
 
 std::string line_of(const ChannelRow& channel) {
-  return channel.kind == ChannelKind::kGroup ? channel.report_line
-                                             : channel.report_key + " transfers";
+  const bool between_stages = channel.joins_stages && channel.kind != ChannelKind::kGroup;
+  return between_stages ? channel.report_key + " transfers" : channel.report_line;
 }
 
 }  // namespace

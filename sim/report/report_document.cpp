@@ -18,6 +18,7 @@
 #include "sim/report/owned_cost.h"
 #include "sim/report/report_text.h"
 #include "sim/report/step_answer.h"
+#include "sim/report/training_cost.h"
 #include "sim/scenario/rank_placement.h"
 #include "sim/topology/prices.h"
 #include "sim/workload/uncertain_tokens.h"
@@ -220,10 +221,10 @@ void add_money(Document& document, const Scenario& scenario, const Report& repor
   };
   document.line("per step", bill_of(1), ", ");
   if (report.run || report.facts->tokens == 0 || doubt_about_tokens(*report.facts)) return;
-  const double count = report.facts->counts_tokens() ? 1e12 : 1e9;
-  const double steps = report.steps_per_trillion_tokens * (count / 1e12);
-  document.line("per " + count_text(count) + " " + report.facts->unit,
-                duration_text(report.expected_step_time * steps) + ", " + bill_of(steps), ", ");
+  const TrainingCost cost = training_cost(scenario, report);
+  document.line("per " + cost.amount,
+                duration_text(cost.time) + ", " + bill_of(cost.time / report.expected_step_time),
+                ", ");
 }
 
 void add_assumptions(Document& document, const Report& report) {
@@ -238,11 +239,10 @@ void add_run(Document& document, const Scenario& scenario, const Report& report)
   const WholeRun& run = *report.run;
   const std::string label = run_length_text(scenario.run, report.facts->unit);
   if (!run.ends) return document.line(label, kNeverFinishes);
-  std::vector<std::pair<Seconds, std::string>> losses = {{run.restarts, "of restarts"},
-                                                         {run.repeated, "of repeated work"},
-                                                         {run.saving, "of saving checkpoints"},
-                                                         {run.planned_stops, "of planned stops"},
-                                                         {run.allowance, "of allowance"}};
+  std::vector<std::pair<Seconds, std::string>> losses = {
+      {run.restarts, "of restarts"},         {run.repeated, "of repeated work"},
+      {run.saving, "of saving checkpoints"}, {run.planned_stops, "of planned stops"},
+      {run.allowance, "of allowance"},       {run.setup, "of setup"}};
   std::ranges::stable_sort(losses, std::ranges::greater(), &std::pair<Seconds, std::string>::first);
   std::string parts = duration_text(run.time) + ": " + duration_text(run.training) + " of training";
   for (const auto& [time, what] : losses)

@@ -31,6 +31,12 @@ void add_job_lines(Document& document, const Scenario& scenario, const Report& r
   document.line("plan", report.facts->plan_summary, ", ");
 }
 
+/// Returns whether the job lacks host memory although it fits on its GPUs.
+bool lacks_only_host_memory(const Report& report) {
+  return !std::ranges::all_of(report.memory, &StageMemory::fits_on_host) &&
+         report.memory[report.fullest_stage].share() <= kDoesNotFitFrom;
+}
+
 /// Adds what a page shows below its title: the job, the headline figures and the cautions.
 void add_page_opening(Document& document, const Scenario& scenario, const Report& report,
                       const std::vector<Note>& warnings) {
@@ -41,8 +47,7 @@ void add_page_opening(Document& document, const Scenario& scenario, const Report
   document.end_group();
   document.figure("cards");
   document.begin_group("cautions");
-  const std::string memory =
-      std::ranges::all_of(report.memory, &StageMemory::fits_on_host) ? "GPU" : "host";
+  const std::string memory = lacks_only_host_memory(report) ? "host" : "GPU";
   if (report.fit == Fit::kDoesNotFit)
     document.paragraph("This plan would run out of " + memory +
                        " memory. Its time and cost assume that it had enough.");
@@ -90,10 +95,9 @@ Table memory_bars(const StageMemory& stage) {
 void add_step_answer(Document& document, const Scenario& scenario, const Report& report,
                      const LabeledLines& more) {
   const StepFacts& facts = *report.facts;
-  document.title(
-      step_subject(scenario, report) + ": " + expected_step_text(report) +
-      (facts.has_memory ? ", " + fit_clause(report.fit) : "") +
-      (std::ranges::all_of(report.memory, &StageMemory::fits_on_host) ? "." : " in host memory."));
+  document.title(step_subject(scenario, report) + ": " + expected_step_text(report) +
+                 (facts.has_memory ? ", " + fit_clause(report.fit) : "") +
+                 (lacks_only_host_memory(report) ? " in host memory." : "."));
   // A page has the speed, the memory and the run in its cards.
   const bool is_page = document.shows(Detail::kPage);
   const std::vector<Note> warnings = warnings_of_step(scenario, report);

@@ -9,6 +9,7 @@
 #include "sim/program/builder.h"
 #include "sim/program/verify.h"
 #include "sim/report/measured_report.h"
+#include "sim/report/predicted_events.h"
 #include "sim/report/report_document.h"
 #include "sim/report/work_comparison.h"
 #include "sim/stepcast.h"
@@ -112,6 +113,50 @@ TEST(FinishedReport, CorrectsTheAllocatedMemoryThatItCompares) {
   EXPECT_GT(
       root.member("measured")->member("allocated_memory")->member("predicted_bytes")->as_integer(),
       report.memory.front().peak.total.value());
+}
+
+TEST(FinishedReport, ReleasesNoCacheIfTheCorrectedJobHasSpaceForIt) {
+  Scenario scenario = llama({"stack=transformers", "plan.dp=8", "plan.micro_batch_size=2",
+                             "plan.recompute=to_fit", "training.global_batch_size=32"});
+  const Report before = predict_memory(scenario);
+  ASSERT_TRUE(before.memory.front().releases_cache);
+  // At 0.6 times the size, even a cache of a third of the GPU fits: 0.6 * 1.33 < 0.85.
+  scenario.software.measured_runs = {
+      {.name = "run", .regime = before.facts->regime, .memory_ratio = 0.6}};
+  EXPECT_EQ(predict_memory(scenario).fit, Fit::kFits);
+}
+
+TEST(FinishedReport, BlamesTheHostOnlyIfTheGpusSuffice) {
+  const Scenario scenario = llama();
+  Report report = predict(scenario).report;
+  StageMemory& stage = report.memory.front();
+  stage.on_host_low = stage.on_host = stage.on_host_high = stage.host_capacity * std::int64_t{2};
+  const auto blames_host = [&] {
+    const std::string text = to_text(report_document(scenario, report, Detail::kUsual));
+    return text.substr(0, text.find("\n\n")).find("host") != std::string::npos;
+  };
+  EXPECT_TRUE(blames_host());
+  stage.reserved = stage.capacity * std::int64_t{2};
+  EXPECT_FALSE(blames_host());
+}
+
+TEST(FinishedReport, ListsTheSetupAmongThePartsOfARun) {
+  const Scenario scenario = llama({"run.tokens=1e10", "run.setup=2h"});
+  EXPECT_NE(report_table(scenario, predict(scenario).report).find("2 h of setup"),
+            std::string::npos);
+}
+
+TEST(FinishedReport, PushesEachWeightToDedicatedServersOnce) {
+  const Report report = predict(load_scenario("live-tiny-servers-dp4", kShipped)).report;
+  EXPECT_EQ(report.sites->sent, Bytes(4 * report.facts->parameters));  // fp32
+}
+
+TEST(FinishedReport, TagsTheWaitsOfGossipAsALiveRunDoes) {
+  const Prediction gossip = predict(load_scenario("live-tiny-gossip-dp4", kShipped));
+  const std::string tag = wait_tag(gossip.job.programs.front().channels.back());
+  EXPECT_EQ(tag, "wait/exchange between sites");
+  EXPECT_EQ(
+      std::ranges::count(predicted_scalars(gossip.job, gossip.report), tag, &EventScalar::tag), 1);
 }
 
 TEST(ComparedWork, SpreadsAnExchangeOverItsPeriod) {

@@ -6,6 +6,7 @@
 
 #include "sim/predict/step_ops.h"
 #include "sim/program/channels.h"
+#include "sim/program/traffic.h"
 
 namespace stepcast {
 namespace {
@@ -20,16 +21,6 @@ void add_weighted_shares(const std::vector<Share>& shares, double weight,
     same->time += share.time * weight;
   }
   std::ranges::stable_sort(mean, std::greater<>(), &Share::time);
-}
-
-/// Returns the bytes that a rank sends to other sites (groups of replicas, as in DiLoCo) when it
-/// executes the op `what`. For an all-reduce over n sites, uses the lower bound of 2 (n - 1) / n
-/// times the tensor size.
-double sent(const What& what, double sites) {
-  if (const auto* collective = std::get_if<Collective>(&what))
-    return 2 * (sites - 1) / sites * static_cast<double>(collective->size.value());
-  if (const auto* send = std::get_if<Send>(&what)) return static_cast<double>(send->size.value());
-  return 0;
 }
 
 const Report& usual_of(const std::vector<StepReport>& steps) {
@@ -81,11 +72,15 @@ std::optional<SitesReport> sites_report(const Scenario& scenario, const Job& job
                      .sent = Bytes(0),
                      .count = sites};
   for (const StepReport& step : steps) report.period += step.times;
+  // A site pushes its bytes to dedicated servers once, like a member of a ring of two.
+  const ParameterServers& servers = scenario.plan.servers;
+  const bool pushes = servers.count > 0 && !servers.on_workers;
+  const auto members = static_cast<std::size_t>(pushes ? 2 : sites);
   double sum = 0;
   visit_step_ops(job, [&](const Program& program, const Op& op, double times) {
     if (const auto channel = channel_of(op.what);
         channel && row_of(program, *channel).report_key == "sites")
-      sum += sent(op.what, static_cast<double>(sites)) * times * static_cast<double>(report.period);
+      sum += bytes_sent(op.what, members) * times * static_cast<double>(report.period);
   });
   const BetweenSites& rule = scenario.plan.between_sites;
   if (rule.pattern == BetweenSites::Pattern::kGossip)
