@@ -10,10 +10,6 @@
 namespace stepcast {
 namespace {
 
-bool is_within_interval(Seconds measured, const Report& report) {
-  return measured >= report.step_time_low && measured <= report.step_time_high;
-}
-
 /// Formats the number of measured steps and their percentiles: "90, P10 2.1 s, P90 2.2 s".
 std::string measured_steps_text(const Published& measured) {
   if (measured.step_time_p90 == Seconds(0)) return std::to_string(measured.steps);
@@ -61,7 +57,7 @@ void write_measured(JsonWriter& json, const Scenario& scenario, const Report& re
     json.member("step_time_s", measured.step_time.value());
     json.member("error", report.step_time / measured.step_time - 1);
     json.member("expected_error", report.expected_step_time / measured.step_time - 1);
-    json.member("within_interval", is_within_interval(measured.step_time, report));
+    json.member("within_interval", verdict_of(measured, report).time_outcome() == Outcome::kInside);
   }
   if (measured.steps > 0) json.member("steps", measured.steps);
   if (measured.step_time_p90 > Seconds(0)) {

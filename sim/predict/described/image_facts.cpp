@@ -9,10 +9,6 @@
 namespace stepcast {
 namespace {
 
-bool has_images(const Scenario& scenario) {
-  return scenario.training.images && embeds_images(scenario.model);
-}
-
 bool assumes_pixels(const Scenario& scenario) {
   return scenario.training.images->pixels == 0 && !image_size_of(scenario.model).is_fixed;
 }
@@ -64,7 +60,7 @@ std::string window_loop_text(const Scenario& scenario) {
 }  // namespace
 
 std::optional<FeatureFacts> image_facts(const Scenario& scenario) {
-  if (!has_images(scenario)) return std::nullopt;
+  if (!scenario.training.images || !embeds_images(scenario.model)) return std::nullopt;
   const Images& images = *scenario.training.images;
   const ImageSize size = image_size_of(scenario.model);
   return FeatureFacts{

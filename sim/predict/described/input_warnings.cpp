@@ -68,19 +68,12 @@ BytesPerSec nvlink_rate(const Node& node) {
   return node.intra_bandwidth * static_cast<double>(most);
 }
 
-/// Returns the number of GPUs in the largest node.
-std::int64_t largest_node(const std::vector<NodeGroup>& groups) {
-  std::int64_t most = 0;
-  for (const NodeGroup& group : groups) most = std::max(most, group.node.gpus);
-  return most;
-}
-
 class TopologyWarnings {
  public:
   explicit TopologyWarnings(const Topology& topology) : ranks_per_gpu_(topology.ranks_per_gpu) {
     const std::vector<NodeGroup> groups = topology.all_groups();
-    const std::int64_t largest = largest_node(groups);
-    std::int64_t gpus = 0;
+    std::int64_t largest = 0, gpus = 0;
+    for (const NodeGroup& group : groups) largest = std::max(largest, group.node.gpus);
     for (std::size_t g = 0; g < groups.size(); ++g) {
       const std::string within =
           topology.node_groups.empty() ? "" : "node_groups[" + std::to_string(g) + "].";
