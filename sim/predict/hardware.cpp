@@ -35,10 +35,9 @@ std::int64_t optimizer_threads(const Scenario& scenario) {
   return uses_torchrun && std::min(scenario.num_gpus, scenario.topology.node.gpus) > 1 ? 1 : 0;
 }
 
-HostSpeed host_speed(const Scenario& scenario, const Device& device) {
-  const Topology& topology = scenario.topology;
+HostSpeed host_speed(const Topology& topology, const Device& device, std::int64_t num_gpus) {
   const auto has_device = [&](const NodeGroup& group) { return group.device.name == device.name; };
-  std::vector<NodeGroup> groups = topology.groups_for(scenario.num_gpus);
+  std::vector<NodeGroup> groups = topology.groups_for(num_gpus);
   // A job that lists its GPUs on a shared cluster may skip nodes.
   if (std::ranges::none_of(groups, has_device)) groups = topology.all_groups();
   std::optional<HostSpeed> slowest;
@@ -68,7 +67,7 @@ std::vector<CostModel> cost_models(const Scenario& scenario) {
         scenario.model.head_dim % 8 == 0)
       stack.misaligned_head_factor = 1;
     limit_overlap_costs(stack, scenario.topology, device);
-    HostSpeed host = host_speed(scenario, device);
+    HostSpeed host = host_speed(scenario.topology, device, scenario.num_gpus);
     host.threads = optimizer_threads(scenario);
     models.emplace_back(device,
                         scenario.recorded

@@ -9,8 +9,9 @@
 namespace stepcast {
 
 /// Returns the CPU speed, host link bandwidth and host memory bandwidth available to one rank. If
-/// several of the job's node types contain `device`, each value is the minimum over them.
-HostSpeed host_speed(const Scenario& scenario, const Device& device);
+/// several node types contain `device`, each value is the minimum over them. With `num_gpus`, only
+/// the nodes of a job of that size count.
+HostSpeed host_speed(const Topology& topology, const Device& device, std::int64_t num_gpus = 0);
 /// Returns the threads of a rank's CPU optimizer, or 0 if it has all that it can use. If a node
 /// runs several ranks, torchrun and Accelerate set OMP_NUM_THREADS to 1 unless the user has set it.
 /// They start Accelerate's frameworks, FSDP and most captured scripts. DeepSpeed's own launcher and

@@ -49,9 +49,8 @@ Bytes all_to_all_buffers(std::int64_t ranks, std::int64_t stride, std::int64_t n
 }
 
 /// Returns the memory outside the allocator: the CUDA context and NCCL's buffers.
-Bytes context_of(const StackProfile& stack, const Plan& plan, const Node& node) {
+Bytes context_of(const StackProfile& stack, const Plan& plan, std::int64_t nvlink_gpus) {
   if (stack.communicator_memory == Bytes(0)) return stack.context_memory;
-  const std::int64_t nvlink_gpus = node.intra == IntraNode::kNvswitch ? node.gpus : 0;
   const ExpertPlan& experts = plan.experts;
   const bool uses_nccl = experts.dispatcher == ExpertPlan::Dispatcher::kAllToAll;
   return stack.context_memory + Bytes(stack.communicator_memory.value() * num_communicators(plan)) +
@@ -110,52 +109,6 @@ StageMemory with_evidence(StageMemory stage, const Correction& correction) {
   return stage;
 }
 
-/// Returns the memory use of a described rank's `program` on a GPU with `capacity`. `plan`
-/// determines the NCCL buffers and the extra fragmentation from MoE routing.
-StageMemory walked_stage(const Scenario& scenario, const Plan& plan, const Program& program,
-                         Bytes capacity) {
-  const StackProfile& stack = stack_on(scenario, program.device);
-  const double of_routing = routes_varying_sizes(plan) ? stack.expert_fragmentation : 1;
-  const Bytes context = context_of(stack, plan, scenario.topology.node) + program.library_buffers;
-  StageMemory stage;
-  stage.peak = walk_memory(program);
-  const auto fragmented = [&](Bytes moving, double further) {
-    const double factor = stack.fragmentation * further;
-    return stage.peak.resident_total +
-           Bytes(static_cast<std::int64_t>(static_cast<double>(moving.value()) * factor));
-  };
-  const Bytes moving = stage.peak.total - stage.peak.resident_total;
-  // Compute the memory that stays reserved after the allocator has released its cache. This
-  // includes a CUDA graph's memory pool and "holes" (freed blocks that a smaller tensor partly
-  // occupies), because neither can be released.
-  Bytes needed = fragmented(moving, stack.captured ? std::min(of_routing, kGraphHeadroom) : 1);
-  if (const Bytes holes = peak_of_pool(program, Pool::kHole); holes > Bytes(0))
-    needed = std::max(needed, fragmented(peak_of_pool(program, Pool::kCompute), 1) + holes);
-  Bytes in_other_pools{0};
-  for (int pool = 1; pool < kNumPools; ++pool)
-    in_other_pools += peak_of_pool(program, static_cast<Pool>(pool));
-  Bytes cached = fragmented(moving, of_routing);
-  if (in_other_pools > Bytes(0))
-    cached = std::max(
-        cached, fragmented(peak_of_pool(program, Pool::kCompute), of_routing) + in_other_pools);
-  // Count the allocator's cached free blocks as reserved memory only if they fit on the GPU.
-  // Otherwise the allocator releases them, including those in FSDP2's pools, before it runs out of
-  // memory.
-  const Bytes available = capacity - context;
-  // The driver evicts the state of a paged optimizer before the allocator runs out of memory.
-  const Bytes paged = cached > available ? program.evictable : Bytes(0);
-  needed -= paged;
-  cached -= paged;
-  remove_optimizer_state(paged, stage.peak);
-  stage.releases_cache = needed <= available && cached > available;
-  stage.held = std::max(needed, std::min(cached, available));
-  stage.reserved = (cached > available ? needed : cached) + context;
-  stage.releasable =
-      std::max(stage.reserved - needed - context, Bytes(0)) + program.evictable - paged;
-  add_host_memory(program, paged, stage);
-  return stage;
-}
-
 bool is_pass(const Block& block) {
   return block.name.starts_with("forward.") || block.name.starts_with("backward.") ||
          block.name.starts_with("weights.");
@@ -205,10 +158,12 @@ StageMemory replayed_stage(const Scenario& scenario, const Program& program,
 StageMemory assess_stage(const Scenario& scenario, const Plan& plan, const Job& job,
                          std::size_t index, Regime regime, Bytes budget = Bytes(0)) {
   const Program& program = job.programs[index];
+  const Node& node = scenario.topology.node;
   const auto within = [&](Bytes capacity) {
     return scenario.recorded && index < scenario.recorded->allocations.size()
                ? replayed_stage(scenario, program, scenario.recorded->allocations[index], capacity)
-               : walked_stage(scenario, plan, program, capacity);
+               : assess_memory(program, stack_on(scenario, program.device), capacity, Bytes(0),
+                               plan, node.intra == IntraNode::kNvswitch ? node.gpus : 0);
   };
   Bytes capacity = memory_of_rank(scenario, program.device);
   if (budget > Bytes(0)) capacity = std::min(capacity, budget);
@@ -229,6 +184,53 @@ StageMemory assess_stage(const Scenario& scenario, const Plan& plan, const Job& 
 }
 
 }  // namespace
+
+StageMemory assess_memory(const Program& program, const StackProfile& stack, Bytes capacity,
+                          Bytes host_capacity, const Plan& plan, std::int64_t nvlink_gpus) {
+  const double of_routing = routes_varying_sizes(plan) ? stack.expert_fragmentation : 1;
+  const Bytes context = context_of(stack, plan, nvlink_gpus) + program.library_buffers;
+  StageMemory stage;
+  stage.name = program.name;
+  stage.peak = walk_memory(program);
+  const auto fragmented = [&](Bytes moving, double further) {
+    const double factor = stack.fragmentation * further;
+    return stage.peak.resident_total +
+           Bytes(static_cast<std::int64_t>(static_cast<double>(moving.value()) * factor));
+  };
+  const Bytes moving = stage.peak.total - stage.peak.resident_total;
+  // Compute the memory that stays reserved after the allocator has released its cache. This
+  // includes a CUDA graph's memory pool and "holes" (freed blocks that a smaller tensor partly
+  // occupies), because neither can be released.
+  Bytes needed = fragmented(moving, stack.captured ? std::min(of_routing, kGraphHeadroom) : 1);
+  if (const Bytes holes = peak_of_pool(program, Pool::kHole); holes > Bytes(0))
+    needed = std::max(needed, fragmented(peak_of_pool(program, Pool::kCompute), 1) + holes);
+  Bytes in_other_pools{0};
+  for (int pool = 1; pool < kNumPools; ++pool)
+    in_other_pools += peak_of_pool(program, static_cast<Pool>(pool));
+  Bytes cached = fragmented(moving, of_routing);
+  if (in_other_pools > Bytes(0))
+    cached = std::max(
+        cached, fragmented(peak_of_pool(program, Pool::kCompute), of_routing) + in_other_pools);
+  // Count the allocator's cached free blocks as reserved memory only if they fit on the GPU.
+  // Otherwise the allocator releases them, including those in FSDP2's pools, before it runs out of
+  // memory.
+  const Bytes available = capacity - context;
+  // The driver evicts the state of a paged optimizer before the allocator runs out of memory.
+  const Bytes paged = cached > available ? program.evictable : Bytes(0);
+  needed -= paged;
+  cached -= paged;
+  remove_optimizer_state(paged, stage.peak);
+  stage.releases_cache = needed <= available && cached > available;
+  stage.held = std::max(needed, std::min(cached, available));
+  stage.reserved = (cached > available ? needed : cached) + context;
+  stage.releasable =
+      std::max(stage.reserved - needed - context, Bytes(0)) + program.evictable - paged;
+  stage.capacity = capacity;
+  stage.host_capacity = host_capacity;
+  add_host_memory(program, paged, stage);
+  stage.fit = verdict_on(stage);
+  return stage;
+}
 
 std::vector<std::string> unmodelled_savings(const Scenario& scenario) {
   std::vector<std::string> savings;

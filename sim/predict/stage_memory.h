@@ -94,6 +94,14 @@ inline constexpr double kSafeChance = 0.05;
 /// Returns the chance that any of `stages` runs out of memory, on its GPU or on the host.
 double memory_risk(const std::vector<StageMemory>& stages);
 
+/// Returns the memory use of `program`, without an interval. `capacity` and `host_capacity` are the
+/// device and host memory available to one rank. `plan` determines the NCCL buffers and the extra
+/// fragmentation from MoE routing. `nvlink_gpus` is the number of GPUs in the NVLink domain, or 0
+/// without an NVSwitch.
+StageMemory assess_memory(const Program& program, const StackProfile& stack, Bytes capacity,
+                          Bytes host_capacity = Bytes(0), const Plan& plan = {},
+                          std::int64_t nvlink_gpus = 0);
+
 /// Returns descriptions of memory optimizations that the scenario's software may apply but that the
 /// prediction omits. They reduce only transient memory, not resident memory. The list is usually
 /// empty.

@@ -195,7 +195,8 @@ TEST(MixedDevices, OnlyTheHostsOfTheJobCount) {
                             kShipped)
             .jobs[0]
             .scenario;
-    EXPECT_EQ(host_speed(scenario, scenario.topology.device).cpu_speed, speed);
+    EXPECT_EQ(host_speed(scenario.topology, scenario.topology.device, scenario.num_gpus).cpu_speed,
+              speed);
     EXPECT_EQ(predict_memory(scenario).memory[0].host_capacity, per_rank);
   };
   expect_hosts("0", 1, Bytes(50'000'000'000));

@@ -34,7 +34,7 @@ KernelMix kernel_mix_of(const Scenario& scenario, const Job& job) {
   stack.collective_sms = stack.p2p_sms = 0;
   const CostModel costs(device, captured_profile(scenario.device_profile, device, 1),
                         scenario.network_profile, stack, Condition::kTraining,
-                        host_speed(scenario, device));
+                        host_speed(scenario.topology, device, scenario.num_gpus));
   KernelMix mix;
   const auto add = [&](const Kernel& kernel) {
     const Seconds time = costs.kernel(kernel).time;
