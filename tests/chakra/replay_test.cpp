@@ -51,6 +51,22 @@ TEST(Chakra, AnExportedStepIsReplayedAsItWasPredicted) {
   EXPECT_NEAR(there_and_back(R"({"cp": 4, "cp_exchange": "ring"})"), 1, 0.03);
 }
 
+TEST(Chakra, AnOptimizerThatPagesIsNotExported) {
+  // 8 G parameters have 128 GB of state, so the moments travel to the host in every step.
+  const Scenario scenario =
+      parse_scenario(R"({"model": "llama3-8b", "topology": "dgx-h100", "stack": "transformers",
+      "training": {"global_batch_size": 1, "seq_len": 512, "paged_optimizer": true},
+      "plan": {"dp": 1}})",
+                     kLibrary);
+  const ScratchFolder folder;
+  try {
+    export_chakra(scenario, folder.path("step"));
+    ADD_FAILURE() << "exported";
+  } catch (const Error& error) {
+    EXPECT_NE(std::string(error.what()).find("training.paged_optimizer"), std::string::npos);
+  }
+}
+
 TEST(Chakra, ReadsTheBytesOfTheFormatAlsoBehindGzip) {
   // A head; then id 9, type 7, data_deps [3], 300 us, and comm_size as an int64_val of 128.
   const std::string bytes =

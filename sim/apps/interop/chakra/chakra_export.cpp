@@ -10,6 +10,8 @@
 #include "sim/base/json_writer.h"
 #include "sim/base/output/output_path.h"
 #include "sim/predict/length_waits.h"
+#include "sim/predict/programs.h"
+#include "sim/predict/stage_memory.h"
 #include "sim/program/channels.h"
 #include "sim/program/op_text.h"
 #include "sim/program/step_kinds.h"
@@ -119,11 +121,17 @@ class RankTracer {
 
 void require_traceable(const Scenario& scenario) {
   const Plan& plan = scenario.plan;
+  const bool pages =
+      scenario.training.formats.paged_optimizer &&
+      std::ranges::any_of(
+          assess_memory(scenario, lower_scenario(scenario, ProgramUse::kMemory)),
+          [](const StageMemory& stage) { return stage.host_parts.paged > Bytes(0); });
   const std::pair<bool, const char*> fields[] = {
       {plan.servers.are_used(), "plan.servers"},
       {plan.sites > 1, "plan.sites"},
       {plan.replicas.offload != Offload::kNone, "plan.offload"},
-      {plan.replicas.offload_activations, "plan.offload_activations"}};
+      {plan.replicas.offload_activations, "plan.offload_activations"},
+      {pages, "training.paged_optimizer"}};
   for (const auto& [is_used, path] : fields)
     if (is_used)
       throw Error(ErrorKind::kUnsupported,
