@@ -114,6 +114,13 @@ class Versions(Imports):
             with self.subTest(value):
                 self.assertIn(text, self.run_import(SFT, "--versions", value).stderr)
 
+    def test_an_extra_in_a_lock_file_is_no_entry(self) -> None:
+        (self.folder / "poetry.lock").write_text('[[package]]\nname = "trl"\nversion = "0.15.2"\n\n'
+                                                 '[package.extras]\ndeepspeed = ["deepspeed (>=0.14.4)"]\n')
+        notes = self.run_import(SFT, "--versions", "poetry.lock").stderr
+        self.assertIn("TRL 0.15.2", notes)
+        self.assertNotIn("no exact version", notes)
+
     def test_a_script_that_installs_a_release_has_its_defaults(self) -> None:
         script = "pip install trl==0.24.0\naccelerate launch -m trl.scripts.sft --model_name_or_path Qwen/Qwen2.5-7B\n"
         self.assertEqual(trl_defaults(self.imported(script, name="run.sh"))[2], "plain")

@@ -1,5 +1,6 @@
 #include "sim/apps/interop/importers/versions/unused_versions.h"
 
+#include <algorithm>
 #include <filesystem>
 
 #include "sim/apps/interop/importers/fine_tuning/fine_tuning_run.h"
@@ -23,10 +24,13 @@ Note unused_version(const std::string& value, const std::string& reason) {
 void add_notes_of_file(const std::string& file, std::vector<Note>& notes) {
   const PackageVersions stated = versions_in_file(file);
   const std::size_t before = notes.size();
-  for (const std::string& line : split_at(read_text_file(file, kMaxRunFileBytes), "\r\n")) {
+  const std::vector<std::string> lines = split_at(read_text_file(file, kMaxRunFileBytes), "\r\n");
+  // A lock file pins all that is installed. The other packages that it names are optional extras.
+  const bool is_lock_file = std::ranges::count(lines, "[[package]]") > 0;
+  for (const std::string& line : lines) {
     const std::string name = line.substr(0, line.find_first_of(" <>=!~@[;"));
     for (const auto& [package, version] : versions_in_line(name + "==0.0"))
-      if (!stated.contains(package))
+      if (!is_lock_file && !stated.contains(package))
         notes.push_back(unused_version(
             file, "it has no exact version of " + name + "; add --versions " + name + "==VERSION"));
   }
