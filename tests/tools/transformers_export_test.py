@@ -205,6 +205,17 @@ class ExportedFineTuning(unittest.TestCase):
         # The load-balancing loss of an even router is the number of experts per token, 2.
         self.assertAlmostEqual(first_step(whole), math.log(256) + 2, delta=0.4)
 
+    def test_the_script_reads_the_lists_that_the_prediction_reads(self) -> None:
+        chat = [{"role": "user", "content": "w5"}, {"role": "assistant", "content": "w6"}]
+        with tempfile.TemporaryDirectory() as folder:
+            file = pathlib.Path(folder, "a.jsonl")
+            file.write_text("\n".join(map(json.dumps, [chat, {"messages": json.dumps(chat)}, [5, 6]])))
+            program = files_of(exported_script(LENGTHS, "--checkpoint", "a/b", "--dataset", str(file)))["train.py"]
+            scope: dict[str, Any] = {"Path": pathlib.Path, "json": json, "DATASET": str(file)}
+            exec(program[program.index("CHATS = "):program.index("def as_messages")], scope)
+            self.assertEqual([scope["as_record"](row) for row in scope["read_rows"]()],
+                             [{"messages": chat}, {"messages": chat}, {"input_ids": [5, 6]}])
+
     def test_a_data_file_gets_the_builder_of_its_format(self) -> None:
         for name, expected in {"a.txt": ("text", None), "a.tsv": ("csv", "\t"), "a.jsonl.gz": ("json", None)}.items():
             program = files_of(exported_script(LENGTHS, "--checkpoint", "a/b", "--dataset", name))["train.py"]

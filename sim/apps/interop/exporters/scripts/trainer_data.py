@@ -37,15 +37,27 @@ def read_rows():
             options = {"sep": "\t"} if kind == "tsv" else {}
             return datasets.load_dataset(builder, data_files=DATASET, split="train", **options)
         return datasets.load_dataset(DATASET, split="train")
-    text = Path(DATASET).read_text(encoding="utf-8-sig").strip()
-    return json.loads(text) if text.startswith("[") else [json.loads(line) for line in text.split("\n") if line.strip()]
+    text = Path(DATASET).read_text(encoding="utf-8-sig")
+    rows = decoded(text)
+    return rows if isinstance(rows, list) else [json.loads(line) for line in text.split("\n") if line.strip()]
+
+
+def decoded(value):
+    """Returns the list that a text holds as JSON, and any other value unchanged."""
+    try:
+        return json.loads(value) if isinstance(value, str) and value.lstrip().startswith("[") else value
+    except ValueError:
+        return value
 
 
 def as_record(row) -> dict:
     """Returns a row with lowercase keys, and with texts in place of numbers."""
+    if isinstance(row, list) and row and isinstance(row[0], int):
+        return {"input_ids": row}
     if not isinstance(row, dict):
         return {"text" if isinstance(row, str) else "messages": row}
-    return {key.lower(): str(value) if isinstance(value, (int, float)) else value for key, value in row.items()}
+    record = {key.lower(): str(value) if isinstance(value, (int, float)) else value for key, value in row.items()}
+    return record | {key: decoded(record[key]) for key in (*CHATS, "input_ids") if key in record}
 
 
 def as_messages(value, role: str) -> list[dict]:
