@@ -263,7 +263,8 @@ TEST(Launch, SaysBeforeASearchWhatNoPlanCanExport) {
 TEST(Launch, MegatronScriptsCanBeImported) {
   const Scenario scenario = ExportCase{"llama3-8b", R"("tp": 2, "dp": 32)"}.under("megatron-core");
   for (const Launcher launcher : {Launcher::kEveryNode, Launcher::kSlurm}) {
-    const FrameworkRun run = read_megatron_run(launch_script(scenario, launcher), "run.sh");
+    const FrameworkRun run =
+        read_megatron_run(launch_script(scenario, {.launcher = launcher}), "run.sh");
     EXPECT_EQ(run.num_gpus, 64);
     EXPECT_EQ(run.model.vocab_size, 128256);
     EXPECT_EQ(note_texts(run.left_out), std::vector<std::string>());
@@ -277,10 +278,17 @@ TEST(Launch, MegatronLetsTheTrainingOverrideTheStack) {
                {"--bf16 "}, {"--grad-reduce-in-bf16", "--cross-entropy-loss-fusion"});
 }
 
+TEST(Launch, TheHeadingNamesPrescribedCollectives) {
+  Scenario scenario = ExportCase{"llama3-8b", R"("zero_stage": 1)"}.under("megatron-core");
+  expect_parts(launch_script(scenario), {}, {"NCCL_PROTO"});
+  scenario.network_profile.choices.of(CollectiveKind::kAllGather).protocols = {Protocol::kLl};
+  expect_parts(launch_script(scenario), {"NCCL_PROTO"});
+}
+
 TEST(Launch, SlurmStartsOneTorchrunOnEachNode) {
   const Scenario scenario =
       ExportCase{"llama3-8b", R"("dp": 64, "zero_stage": 3)"}.under("torchtitan");
-  const std::string script = launch_script(scenario, Launcher::kSlurm);
+  const std::string script = launch_script(scenario, {.launcher = Launcher::kSlurm});
   expect_parts(script, {"#SBATCH --nodes=8\n", "#SBATCH --gpus-per-node=8\n", "flavor = \"8B\"\n"});
   expect_parts(started_by(script),
                {"--node-rank 1 --nproc-per-node 8 --nnodes 8 --master-addr first ",
@@ -291,7 +299,7 @@ TEST(Launch, SlurmGetsATimeLimitAndWholeRacks) {
   const Scenario scenario =
       ExportCase{"llama3-8b", R"("zero_stage": 1)", "", "", "gb200-nvl72"}.under("megatron-core");
   // 20 steps take a few minutes at most, after 30 minutes for the start.
-  expect_parts(launch_script(scenario, Launcher::kSlurm),
+  expect_parts(launch_script(scenario, {.launcher = Launcher::kSlurm}),
                {"--segment=16\n", "--mem=0\n", "--output=", "--time=0-00:3"}, {"--requeue"});
   // 24 hours and a quarter more are 30 hours.
   const auto steps =
@@ -301,7 +309,7 @@ TEST(Launch, SlurmGetsATimeLimitAndWholeRacks) {
       {"--time=1-06:30:00\n", "--requeue\n", "partition's limit"}, {"--nodelist"});
   const auto on_gpus = [](int gpus) {
     ExportCase example{"llama3-8b", R"("zero_stage": 1)", "", "", "gb200-nvl72", gpus};
-    return launch_script(example.under("megatron-core"), Launcher::kSlurm);
+    return launch_script(example.under("megatron-core"), {.launcher = Launcher::kSlurm});
   };
   // 6 is the greatest common divisor of 24 trays and the 18 of a rack.
   expect_parts(on_gpus(96), {"--segment=6\n", "assumes 18 trays in each rack"});
@@ -361,7 +369,8 @@ TEST(Launch, CountsTheGpusOfEachHost) {
   const Scenario uneven =
       ExportCase{"llama3-8b", R"("dp": 12)", "", "", "dgx-h100", 12}.under("megatron-core");
   for (const Launcher launcher : {Launcher::kEveryNode, Launcher::kSlurm})
-    expect_parts(started_by(launch_script(uneven, launcher)), {"--nproc-per-node 4 --nnodes 2 "});
+    expect_parts(started_by(launch_script(uneven, {.launcher = launcher})),
+                 {"--nproc-per-node 4 --nnodes 2 "});
   // A rack is one node of the topology, and 18 hosts.
   expect_parts(started_under("megatron-core", {"llama3-8b", R"("dp": 64)", "", "", "gb200-nvl72"}),
                {"--nproc-per-node 4 --nnodes 16 "});

@@ -77,10 +77,8 @@ std::string job_heading(const Scenario& scenario, const TrainingJob& job, const 
                                               : "."));
   if (scenario.software.framework != job.framework)
     lines.push_back("The prediction is for other software: " + software_of(scenario) + ".");
-  if (const double watts = scenario.stack.power_limit_watts; watts > 0)
-    lines.push_back("The prediction assumes a power limit of " + to_text(Watts(watts)) +
-                    " (nvidia-smi -pl).");
-  for (const auto& section : {lines_to_set(job), node_setup(scenario, job, launcher)})
+  for (const auto& section :
+       {assumed_conditions(scenario), lines_to_set(job), node_setup(scenario, job, launcher)})
     lines.insert(lines.end(), section.begin(), section.end());
   std::string text;
   for (std::string& line : lines) {
@@ -206,6 +204,20 @@ std::map<std::string, std::string> network_environment(const Topology& topology)
     queue_pairs = std::max(queue_pairs, fabric->queue_pairs);
   if (queue_pairs == 1) return {};
   return {{"NCCL_IB_QPS_PER_CONNECTION", std::to_string(queue_pairs)}};
+}
+
+std::vector<std::string> assumed_conditions(const Scenario& scenario) {
+  std::vector<std::string> lines;
+  if (const double watts = scenario.stack.power_limit_watts; watts > 0)
+    lines.push_back("The prediction assumes a power limit of " + to_text(Watts(watts)) +
+                    " (nvidia-smi -pl).");
+  const CollectiveChoices& choices = scenario.network_profile.choices;
+  if (!choices.overrides.empty() ||
+      !std::ranges::all_of(choices.by_kind, &CollectiveChoice::is_free))
+    lines.emplace_back(
+        "The prediction assumes the scenario's \"collectives\" (NCCL_ALGO, NCCL_PROTO or a tuner "
+        "plugin).");
+  return lines;
 }
 
 std::string shell_word(const std::string& text) {

@@ -51,6 +51,9 @@ std::string python_string(const std::string& text);
 /// the number of queue pairs per connection.
 std::map<std::string, std::string> network_environment(const Topology& topology);
 
+/// Returns a sentence for each condition of the prediction that a script does not set itself.
+std::vector<std::string> assumed_conditions(const Scenario& scenario);
+
 struct JobFile {
   std::string name;  ///< path relative to $RUN_DIR
   std::string text;  ///< the file's contents, which must end with a newline

@@ -394,6 +394,9 @@ std::string verl_script(const RlScenario& scenario, const LaunchOptions& options
   const bool slurm = options.launcher == Launcher::kSlurm;
   const std::string command = VerlOverrides(scenario, options).command();
   require_valid_update(scenario);
+  std::string conditions;
+  for (const std::string& line : assumed_conditions(scenario.trainer))
+    conditions += "# " + line + "\n";
   return "#!/bin/bash\n" + (slurm ? verl_sbatch_heading(scenario, options) : "") +
          "# Runs an RL job in verl 0.7.1, on the head node of a Ray cluster. It resumes from its "
          "last checkpoint.\n"
@@ -408,7 +411,7 @@ std::string verl_script(const RlScenario& scenario, const LaunchOptions& options
          "#   VAL_FILES    the prompts for validation\n"
          "#   the reward function, the learning rate and the KL term's form, as further "
          "arguments\n" +
-         unexpressed_fields(scenario, command) + "set -euo pipefail\n" +
+         conditions + unexpressed_fields(scenario, command) + "set -euo pipefail\n" +
          (slurm ? ray_under_slurm(billed_scenario(scenario)) : "") + command;
 }
 
