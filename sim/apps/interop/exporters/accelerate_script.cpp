@@ -19,13 +19,6 @@
 namespace stepcast {
 namespace {
 
-std::string finished(JsonWriter& json) {
-  json.end_object();
-  std::string text = json.text();
-  if (!text.ends_with('\n')) text += '\n';
-  return text;
-}
-
 bool leaves_optimizer_to_trainer(const Scenario& scenario) {
   return scenario.traits.fsdp2 ||
          (scenario.traits.foreach_optimizer && scenario.plan.replicas.offload == Offload::kNone);
@@ -120,7 +113,8 @@ std::string deepspeed_config(const Scenario& scenario, const LaunchOptions& opti
     json.end_object();
   }
   json.end_object();
-  return finished(json);
+  json.end_object();
+  return json.text();
 }
 
 void write_fsdp_arguments(JsonWriter& json, const Scenario& scenario) {
@@ -245,7 +239,8 @@ std::string trainer_arguments(const Scenario& scenario, const LaunchOptions& opt
   if (uses_liger(scenario)) write_liger_arguments(json, scenario);
   json.member("max_grad_norm", scenario.traits.grad_norm_clip ? 1.0 : 0.0);
   write_run_arguments(json, scenario, options);
-  return finished(json);
+  json.end_object();
+  return json.text();
 }
 
 std::string trainer_config(const Scenario& scenario, const LaunchOptions& options) {
@@ -289,18 +284,16 @@ void check_trainer_files(const Scenario& scenario, const LaunchOptions& options)
                 "--dataset " + options.dataset +
                     " needs a tokenizer; name the model's folder or repository with --checkpoint");
   const Training& training = scenario.training;
-  if (!embeds_images(scenario.model)) {
-    if (options.checkpoint.empty()) trainer_config(scenario, options);
-  } else if (!options.dataset.empty() || (has_lengths(training) && !training.lengths->pads())) {
+  const bool has_images = embeds_images(scenario.model);
+  if (has_images &&
+      (!options.dataset.empty() || (has_lengths(training) && !training.lengths->pads())))
     raise_if_not_exportable(scenario, {{.path = "training.images",
                                         .message = ": images are exported only as mock data in "
                                                    "padded batches; remove --dataset and --packing",
                                         .unsupported = true}});
-  } else {
-    // Called only for validation: it throws if the vision tower is unknown. This applies even with
-    // a checkpoint, because mock images cannot be generated for an unknown tower.
-    trainer_config(scenario, options);
-  }
+  // Called only for validation: it throws if the model or the vision tower is unknown. Mock images
+  // need a known tower even with a checkpoint.
+  if (has_images || options.checkpoint.empty()) trainer_config(scenario, options);
   if (!options.dataset.empty() && is_dpo(scenario.training) &&
       dpo_reference(scenario.training) == DpoReference::kPrecomputed)
     raise_if_not_exportable(

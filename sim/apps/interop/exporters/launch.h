@@ -24,11 +24,6 @@ bool has_launch_script(const Scenario& scenario, const LaunchOptions& options = 
 /// Returns a self-contained bash script that trains the scenario with
 /// `scenario.software.framework`. Throws Error(kUnsupported) if the scenario names no framework or
 /// has settings that the framework cannot run. The error lists all such settings.
-std::string launch_script(const Scenario& scenario, const LaunchOptions& options);
-
-inline std::string launch_script(const Scenario& scenario,
-                                 Launcher launcher = Launcher::kEveryNode) {
-  return launch_script(scenario, LaunchOptions{.launcher = launcher});
-}
+std::string launch_script(const Scenario& scenario, const LaunchOptions& options = {});
 
 }  // namespace stepcast

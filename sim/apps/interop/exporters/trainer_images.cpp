@@ -16,7 +16,7 @@ namespace {
 /// key.
 class TowerSizes {
  public:
-  explicit TowerSizes(const Model& model) : parts_(model.vision->member("parts")) {}
+  explicit TowerSizes(const Model& model) : tower_(*model.vision) {}
 
   std::int64_t of(const char* part, const char* key, std::int64_t otherwise = 1) const {
     const auto value = find(part, key);
@@ -35,11 +35,10 @@ class TowerSizes {
 
  private:
   std::optional<JsonValue> find(const char* part, const char* key) const {
-    const auto found = parts_ ? parts_->member(part) : std::nullopt;
-    return found ? found->member(key) : std::nullopt;
+    return member_at(tower_, std::string("parts.") + part + "." + key);
   }
 
-  std::optional<JsonValue> parts_;
+  JsonValue tower_;
 };
 
 std::int64_t side_of_square(std::int64_t area) {
