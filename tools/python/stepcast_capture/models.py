@@ -12,7 +12,7 @@ import torch
 
 from stepcast_capture.call_site import WRAPPED, plain_path
 from stepcast_capture.log import Allocation, Log, Operator
-from stepcast_capture.script_names import frames_from
+from stepcast_capture.script_names import frames_from, self_of
 from stepcast_capture.sparse import dense_parts
 from stepcast_capture.trained_weights import TrainedWeights, Weight, held_by, weights_of
 
@@ -44,7 +44,7 @@ def _name_of_owner(model: Any) -> str:
     training_step() or a directly called forward()."""
     owner = model
     for frame in frames_from(sys._getframe(1)):
-        caller = frame.f_locals.get("self") if frame.f_code.co_varnames[:1] == ("self",) else None
+        caller = self_of(frame) if frame.f_code.co_varnames[:1] == ("self",) else None
         if isinstance(caller, torch.nn.Module) and any(each is model for each in torch.nn.Module.modules(caller)):
             owner = caller
     return _class_name(owner)
