@@ -3,6 +3,7 @@ tensors on the CPU stay real."""
 from __future__ import annotations
 
 import functools
+import sys
 import threading
 from typing import Any
 
@@ -12,12 +13,14 @@ from torch._subclasses.fake_tensor import (DynamicOutputShapeException, FakeTens
 from torch.utils._pytree import tree_map_only
 
 from stepcast_capture import missing_kernels, pinned, sparse
-from stepcast_capture.call_site import CallSites, source_line
+from stepcast_capture.call_site import RUN_BACKWARD, CallSites, source_line
+from stepcast_capture.errors import HIDDEN_FILES
 from stepcast_capture.guesses import Findings
 from stepcast_capture.host_memory import HostMemory
 from stepcast_capture.host_weights import HostWeights
-from stepcast_capture.log import Log
+from stepcast_capture.log import Log, Operator
 from stepcast_capture.recorder import Arguments, Keywords, Recorder, dispatches_itself, is_collective
+from stepcast_capture.script_names import frames_from
 from stepcast_capture.settings import UNSUPPORTED, fail
 from stepcast_capture.stand_in import unsupported
 from stepcast_capture.values import is_fake, tensors_in
@@ -27,6 +30,8 @@ aten = torch.ops.aten
 GPU = torch.device("cuda", 0)
 COMPARES_OR_READS = ("_local_scalar_dense", "equal", "allclose")
 UNMODELED_DTYPES = (torch.float64, torch.complex64, torch.complex128)
+SCATTERS = ("scatter", "scatter_add", "index_add", "index_put", "masked_scatter")
+READS_ERROR_CODES = ("_linalg_check_errors", "_linalg_eigh", "_linalg_svd")  # The CPU waits for these operators.
 
 
 @functools.cache
@@ -107,9 +112,11 @@ class FakeGpu(Recorder):
             self.host_memory.pin(result)
             return result
         result = self._on_its_device(func, args, kwargs, inputs)
+        blocks = func._opname not in ("_to_copy", "copy_") or _blocks(args, kwargs)
+        if func._opname == "_to_copy" and not blocks and is_fake(args[0]) and result.is_cpu:
+            self.host_memory.pin(pinned.pin(result))  # PyTorch pins the result of an asynchronous copy to the host.
         if not is_fake(result) or not all(map(is_fake, inputs)):
-            self.host_memory.add_operator(func, args, inputs, result, func._opname not in ("_to_copy", "copy_") or
-                                          _blocks(args, kwargs))
+            self.host_memory.add_operator(func, args, inputs, result, blocks)
         return result
 
     def _on_its_device(self, func: Any, args: Arguments, kwargs: Keywords, inputs: list[Tensor]) -> Any:
@@ -126,13 +133,17 @@ class FakeGpu(Recorder):
                 self.findings.guessed("set the size of a tensor on the CPU", "arbitrary")
             return self.host.guessed(result) if unknown else result
         if target == "meta":
-            return torch.empty(args[0].shape, dtype=kwargs.get("dtype") or args[0].dtype, device="meta")
+            return func(torch.empty(args[0].shape, dtype=args[0].dtype, device="meta"), *args[1:], **kwargs)
         if name in COMPARES_OR_READS or target == "cpu" or name == "copy_" and not is_fake(args[0]):
             return self._download(func, args, kwargs, inputs)
         if name == "_to_copy" and not is_fake(args[0]) and args[0].layout != torch.strided:
             return self._upload_sparse(args[0], kwargs)
         if name in ("_to_copy", "copy_") and not is_fake(inputs[-1]):
-            return self._upload(name, args, kwargs)
+            if _blocks(args, kwargs) or (kwargs.get("dtype") or args[0].dtype) == inputs[-1].dtype:
+                return self._upload(name, args, kwargs)
+            # An asynchronous copy casts on the GPU, whereas a blocking one casts on the CPU.
+            inputs = [*inputs[:-1], self._upload("_to_copy", (inputs[-1],), {"non_blocking": True})]
+            args = tuple(inputs)
         if target == "cuda" and inputs and not is_fake(inputs[0]) and (name.endswith("_like") or name[:4] == "new_"):
             args = (self.empty(torch.empty_like(args[0], device="meta")), *args[1:])
         return self._launch(func, args, kwargs, inputs)
@@ -154,8 +165,10 @@ class FakeGpu(Recorder):
         if sparse.is_sparse_foreach(func._opname, inputs):
             with self:
                 return sparse.run_one_by_one(func._opname, args, kwargs)
-        if "index_put" in func._opname and args[2].numel() > 1 and any(map(_is_mask, filter(is_fake, args[1]))):
-            self.log.add("sync", self.log.stream)  # PyTorch converts the mask with nonzero(), and waits for its size.
+        if func is aten.index.Tensor or "index_put" in func._opname:
+            self._wait_for_indexing(tensors_in(args[1]), tensors_in(args[2:3]))
+        if func._opname in SCATTERS and self._is_new_gradient(args[0]):
+            func = getattr(getattr(aten, f"{func._opname}_"), func._overloadname)
         try:
             result = self._result_of(func, args, kwargs, inputs)
         except DynamicOutputShapeException:
@@ -173,7 +186,29 @@ class FakeGpu(Recorder):
                     any(tensor.requires_grad for tensor in inputs):
                 self.findings.warn("unmodeled_dtype", f"GEMMs and convolutions in {outputs[0].dtype} are timed as "
                                    "in fp32, so a real step may be much slower")
+        if func._opname in READS_ERROR_CODES:
+            self.log.add("sync", self.log.stream)
         return result
+
+    def _wait_for_indexing(self, indices: list[Tensor], assigned: list[Tensor]) -> None:
+        """Records the blocking copies of the operands that are on the CPU, and the wait for the size of an assignment
+        through a mask. A Python number is assigned through a mask by masked_fill_(), which needs neither."""
+        has_mask = any(map(_is_mask, indices))
+        for operand in (*indices, *([] if has_mask else assigned)):
+            if not is_fake(operand):
+                self._upload("_to_copy", (operand,), {})
+        if has_mask and any(map(is_fake, assigned)):
+            self.log.add("sync", self.log.stream)
+
+    def _is_new_gradient(self, tensor: Tensor) -> bool:
+        """Returns whether `tensor` has the zeros that autograd has just made for the gradient of a selection, such as
+        gather() or topk(). Autograd scatters into them in place, but under a dispatch mode into a copy."""
+        last, allocation = next(reversed(self.log.entries), None), self.log.allocation_of(tensor)
+        if torch.is_grad_enabled() or not (allocation and isinstance(last, Operator) and "zeros" in last.name and
+                                           last.outputs[0][0] == allocation.number):
+            return False
+        callers = (frame.f_code for frame in frames_from(sys._getframe()))
+        return next(code for code in callers if not HIDDEN_FILES.search(code.co_filename)) is RUN_BACKWARD
 
     def _result_of(self, func: Any, args: Arguments, kwargs: Keywords, inputs: list[Tensor]) -> Any:
         if func is aten._scaled_mm.out:
@@ -257,7 +292,10 @@ class FakeGpu(Recorder):
             return func(*tree_map_only(FakeTensor, self.values.get, args), **kwargs)
         blocks = _blocks(args, kwargs)
         if name in ("_to_copy", "copy_"):
-            self.record("device_to_host", sources, [],
+            dtype, sent = kwargs.get("dtype") or args[0].dtype, sources
+            if not blocks and dtype != sources[0].dtype:  # An asynchronous copy casts on the GPU.
+                sent = [self._launch(aten._to_copy.default, (sources[0],), {"dtype": dtype}, sources)]
+            self.record("device_to_host", sent, [],
                         pinned.copy_arguments(args[0], blocks) if name == "copy_" else {})
         if blocks:
             self.log.add("sync", self.log.stream)

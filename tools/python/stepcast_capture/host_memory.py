@@ -86,8 +86,6 @@ class HostMemory:
         if not read and not written:
             return
         crosses = any(map(is_fake, inputs + outputs))
-        if crosses and written and func._opname == "_to_copy" and not blocks:
-            self.pin(outputs[0])  # PyTorch pins the result of an asynchronous copy to the host.
         self._peak = max(self._peak, self._pageable)
         uses_state = any(block.is_state for block in read)
         for block in written:

@@ -13,7 +13,9 @@ from stepcast_capture.call_site import source_line
 from stepcast_capture.dispatch import FakeGpu
 from stepcast_capture.patching import Call, after_import, replace, replace_if_present, replaces, returning
 from stepcast_capture.settings import UNSUPPORTED, fail
-from stepcast_capture.values import tensors_in
+from stepcast_capture.values import is_fake, tensors_in
+
+_KERNELS = torch.library.Library("aten", "IMPL")  # Kernels stay registered only while this object lives.
 
 
 def install(gpu: FakeGpu) -> None:
@@ -22,6 +24,7 @@ def install(gpu: FakeGpu) -> None:
     _unfuse_recurrent_layers(gpu)
     _synchronize_batch_norms(gpu)
     _scatter_to_one_gpu()
+    _differentiate_cumprod(gpu)
     # Disable the inference fast path of nn.Transformer, which needs nested tensors and hides its GEMMs inside a single
     # operator.
     torch.backends.mha.set_fastpath_enabled(False)
@@ -51,6 +54,19 @@ def _synchronize_batch_norms(gpu: FakeGpu) -> None:
         assumes an all-true mask, which is correct because every rank has samples."""
         with gpu.findings.without_guesses():
             return call()
+
+
+def _differentiate_cumprod(gpu: FakeGpu) -> None:
+    """Gives cumprod() the backward pass that it has for factors other than zero. Under a dispatch mode, PyTorch would
+    run several kernels for each factor instead."""
+    def backward(gradient: Any, factors: Any, dim: int, products: Any) -> Any:
+        if not is_fake(factors) or factors.fake_mode is not gpu.fake:  # torch.compile is tracing it.
+            return torch.ops.aten.cumprod_backward.default.decompose(gradient, factors, dim, products)
+        with gpu.findings.without_guesses():
+            (factors == 0).any().item()
+        return (products * gradient).flip(dim).cumsum(dim).flip(dim) / factors
+
+    _KERNELS.impl("cumprod_backward", backward, "AutogradCUDA")
 
 
 def _scatter_to_one_gpu() -> None:

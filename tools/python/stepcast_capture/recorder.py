@@ -24,7 +24,7 @@ from stepcast_capture.workspaces import Workspaces
 Tensor = Any
 Arguments = tuple[Any, ...]
 Keywords = dict[str, Any]
-LAUNCHES_NOTHING = ("_unsafe_view", "unsafe_split", "lift_fresh")
+LAUNCHES_NOTHING = ("_unsafe_view", "unsafe_split", "unsafe_split_with_sizes", "lift_fresh")
 # The recorder marks tensors that were reduced across ranks (Allocation.is_reduced). Operators pass the mark on to their
 # outputs, so an all-reduced gradient keeps it after a copy, cast or scaling. The operators that match this pattern do
 # not pass it on.
