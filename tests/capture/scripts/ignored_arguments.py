@@ -33,7 +33,7 @@ WITHOUT_EFFECT = [
      "init_method timeout store group_name pg_options device_id _ranks enable_reconfigure",
      "it only sets up the connections between ranks"),
     (DISTRIBUTED + r"api\.launch_agent", "health_check_server", "no agent runs whose health could be checked"),
-    (r".*\.FakeWork\.get_future", "work", "a recorded collective has finished"),
+    (r".*\.FakeWork\.(get_future|is_completed)", "work", "a recorded collective has finished"),
     (r"torch\.distributed\.checkpoint\..*\.(_save_state_dict|async_save)", "*",
      "one rank writes a checkpoint without values, which is discarded"),
     (r"torch\.serialization\._get_restore_location", "map_location", "the replacement of torch.load applies it"),

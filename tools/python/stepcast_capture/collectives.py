@@ -116,6 +116,9 @@ class Collectives:
         if "barrier" in func._opname:
             self._recorder.log.add("sync_device")
         elif lists:
+            # ProcessGroupNCCL passes a list of equally large tensors through one temporary buffer.
+            named["is_flattened"] = func._opname in ("allgather_", "reduce_scatter_") and not self._settings.on_cpus \
+                and len({tensor.shape for tensors in lists for tensor in tensors}) == 1
             work.seq_id = self._exchange(kind, group, lists[-1], lists[0], named)
         return work.boxed() if len(func._schema.returns) == 1 else (args[0], work.boxed())
 
@@ -153,6 +156,10 @@ class Collectives:
         site = self._recorder.sites.here()
         written = list(filter(None, (log.track(t.untyped_storage(), site, kind) for t in outputs)))
         size = max(bytes_of(inputs), bytes_of(outputs))
+        if [] in (named.get("input_tensors"), named.get("output_tensors")):
+            size *= len(group.ranks)  # Only the root of a scatter or a gather has the tensors of all ranks.
+        if named.get("is_flattened") and size >= LEAST_ACTIVATION_BYTES:
+            log.free(log.allocate(size, "communication", site, kind))
         if may_split and kind != "send" and len(group.ranks) > 1:
             self._splits.add_result(route, written)
         group.scatters |= kind == "reduce_scatter"
@@ -278,7 +285,7 @@ class Collectives:
         replace(dist.Logger, set_runtime_stats_and_log=returning(None))
         for work in (dist.Work, FakeWork):
             replace(work, wait=lambda work, timeout=None: self._join(getattr(work, "seq_id", 0)),
-                    get_future=lambda work: _finished(_NoResult()))
+                    get_future=lambda work: _finished(_NoResult()), is_completed=lambda work: True)
 
 
 class _NoResult:
