@@ -37,6 +37,18 @@ def warns(function, *args, **options):
     return warn.called
 
 
+def operators(function, *args, **options):
+    begin = len(gpu.log.entries)
+    function(*args, **options)
+    return [entry for entry in gpu.log.entries[begin:] if hasattr(entry, "outputs")]
+
+
+def extra_bytes(function, *args):
+    with mock.patch.object(gpu.log, "peak_bytes", before := gpu.log._bytes):
+        function(*args)
+        return gpu.log.peak_bytes - before
+
+
 def draw(**options):
     return torch.rand(4, device="cuda", **options).tolist()
 
@@ -136,6 +148,7 @@ def check_no_stream():
 
 def check_shared_memory():
     assert torch.cuda.get_device_properties().shared_memory_per_block == 49152
+    assert torch.cuda.get_device_properties().shared_memory_per_multiprocessor == 228 << 10  # an H100's
 
 
 def check_handle_of_a_hook():
@@ -349,6 +362,91 @@ def check_diagonals_of_xformers():
         with mock.patch.object(gpu, "record") as record:
             fmha.memory_efficient_attention(q, k, k, mask)
         assert kernel in record.call_args.args[0]
+
+
+def check_gradients_of_selections():
+    # Each backward pass allocates only the gradient of x, which is 64 * 64 * 4 bytes.
+    x, ids = torch.empty(64, 64, device="cuda", requires_grad=True), zeros()
+    for y in (x.gather(0, ids[None]), x.index_select(0, ids), x[ids], x.max(1).values, x.topk(2).values):
+        assert extra_bytes(torch.autograd.grad, y, x, torch.empty_like(y)) == 16384, y.grad_fn
+    with torch.no_grad():  # A script's own scatter makes a copy.
+        assert (own := torch.zeros_like(ids)).scatter(0, ids, 1) is not own
+
+
+def check_gradient_of_cumprod():
+    # A test for zeros takes 2 kernels, the product 1, the reversed sum 3, and the division 1.
+    y = (x := torch.empty(2, 64, device="cuda", requires_grad=True)).cumprod(1)
+    assert len(operators(torch.autograd.grad, y, x, torch.empty_like(y))) == 7
+
+
+def check_casts_of_copies():
+    # An asynchronous copy casts on the GPU, so the link carries the host's dtype.
+    pixels, x = torch.ones(4, dtype=torch.uint8).pin_memory(), torch.empty(4, device="cuda")
+    assert operators(pixels.to, "cuda", torch.float32, non_blocking=True)[0].outputs[0][1] == "uint8"
+    assert operators(pixels.to, "cuda", torch.float32)[0].outputs[0][1] == "float32"
+    assert operators(pixels.copy_, x, non_blocking=True)[-1].inputs[0][1] == "uint8"
+    assert x.copy_(pixels + 2, non_blocking=True).tolist() == [3] * 4
+
+
+def check_pinned_results():
+    assert pinned.copy_arguments(zeros().to("cpu", non_blocking=True), blocks=False) == {}
+    assert torch.backends.cuda.is_built() or torch.tensor([1], pin_memory=True) == 1
+
+
+def check_waits_of_indexing():
+    ids = zeros()
+    assert syncs(ids.__getitem__, torch.arange(2)) == syncs(ids.__setitem__, zeros(), 1) == 1
+    assert syncs(ids.__getitem__, zeros()) == syncs(ids.__setitem__, ids == 0, 1) == 0
+    assert syncs(ids.__setitem__, ids == 0, ids.sum()) == 1
+
+
+def check_waits_of_solvers():
+    x = torch.empty(4, 4, device="cuda")
+    assert syncs(torch.linalg.inv, x) == syncs(torch.linalg.eigh, x) == 1 and syncs(torch.linalg.inv_ex, x) == 0
+
+
+def check_result_in_an_argument():
+    assert torch.cumsum(zeros() + 2, 0, out=torch.empty_like(zeros())).tolist() == [2, 4, 6, 8]
+
+
+def check_operators_without_kernels():
+    assert zeros().new_empty(3, device="meta").shape == (3,)
+    assert not operators(torch.unsafe_split_with_sizes, zeros(), [1, 3])
+
+
+def check_allocator_settings():
+    with mock.patch.dict("os.environ"):
+        torch._C._accelerator_setAllocatorSettings("expandable_segments:True")
+        assert session._allocator_options() == "expandable_segments:True"
+
+
+def check_collectives_of_lists():
+    # Two ranks have 4096 * 4 bytes each.
+    x, *parts = (torch.empty(4096, device="cuda") for _ in range(3))
+    assert extra_bytes(dist.all_gather, parts, x) == extra_bytes(dist.reduce_scatter, x, parts) == 32768
+    work = dist.gather(x, dst=1, async_op=True)
+    assert gpu.log.entries[-1][4] == 32768 and work.is_completed()
+
+
+def check_variables_of_a_trainer():
+    class Trainer:
+        def train(self):
+            logits = torch.empty(4, device="cuda")
+            models._name_of_owner(torch.nn.MSELoss())
+            before = gpu.log._bytes
+            del logits
+            assert before - gpu.log._bytes == 16
+
+    Trainer().train()
+
+
+def check_update_by_assignment():
+    weight = torch.nn.Parameter(zeros().float())
+    updates = session.OwnUpdates(gpu.log, mock.Mock(trained_weights=lambda: [weight]), mock.Mock(has_any=False))
+    updates.notice([])
+    assert not updates.finished()
+    weight.data = weight.data - 1
+    assert updates.finished() and not updates.finished()
 
 
 CHECKS = [function for name, function in list(globals().items()) if name.startswith("check_")]

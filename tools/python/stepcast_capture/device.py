@@ -47,12 +47,13 @@ def _keep_fused_operators() -> None:
 def _describe_gpu(settings: Settings) -> None:
     major, minor = divmod(settings.compute_capability, 10)
     name, memory = f"NVIDIA {settings.gpu_name}", settings.memory_bytes
+    shared_memory = SHARED_MEMORY_KIB.get(settings.compute_capability, 99) << 10
     properties = types.SimpleNamespace(
         name=name, gcnArchName=name, uuid="0", major=major, minor=minor, total_memory=memory, warp_size=32,
         multi_processor_count=settings.num_sms, regs_per_multiprocessor=65536, max_threads_per_block=1024,
         max_threads_per_multi_processor=settings.threads_per_sm, L2_cache_size=40 << 20,
-        shared_memory_per_block=48 << 10,
-        shared_memory_per_block_optin=SHARED_MEMORY_KIB.get(settings.compute_capability, 99) << 10)
+        shared_memory_per_block=48 << 10, shared_memory_per_block_optin=shared_memory,
+        shared_memory_per_multiprocessor=shared_memory + (1 << 10 if major >= 8 else 0))
     members = {**dict.fromkeys(WITHOUT_EFFECT, returning(None)), **dict.fromkeys(ALWAYS_ZERO, returning(0)),
                "mem_get_info": returning((memory, memory)),
                "memory_stats": lambda device=None: collections.defaultdict(int), "memory_summary": returning("")}

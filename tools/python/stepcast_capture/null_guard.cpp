@@ -3,6 +3,7 @@
 // CUDA hooks, for whether CUDA is built in. native.py compiles this file against the user's
 // PyTorch.
 #include <ATen/detail/CUDAHooksInterface.h>
+#include <c10/core/CPUAllocator.h>
 #include <c10/core/impl/DeviceGuardImplInterface.h>
 
 namespace at {
@@ -33,6 +34,8 @@ struct HooksWithoutDriver final : CUDAHooksInterface {
   bool isBuilt() const override { return true; }
   bool hasPrimaryContext(DeviceIndex) const override { return false; }
   void init() const override {}
+  /// Serves torch.tensor(..., pin_memory=True), which allocates with all dispatch modes off.
+  Allocator* getPinnedMemoryAllocator() const override { return c10::GetCPUAllocator(); }
 };
 C10_REGISTER_CLASS(CUDAHooksRegistry, CUDAHooks, HooksWithoutDriver)
 

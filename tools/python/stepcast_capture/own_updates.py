@@ -7,6 +7,7 @@ from typing import Any
 from stepcast_capture.log import Log
 from stepcast_capture.models import Models
 from stepcast_capture.optimizers import Optimizers
+from stepcast_capture.trained_weights import held_by
 
 
 class OwnUpdates:
@@ -23,10 +24,17 @@ class OwnUpdates:
             return
         if not self._weights:
             self._optimizer.param_groups = [{"params": self._models.trained_weights()}]
-            self._weights = set(filter(None, map(self._log.allocation_of, self._models.trained_weights())))
+            self._weights = self._allocations()
         self._has_updated = not self._weights.isdisjoint(map(self._log.allocation_of, outputs))
 
     def finished(self) -> Any:
         """Returns a stand-in optimizer if the script has updated its weights since the last call, or else None."""
-        has_updated, self._has_updated = self._has_updated, False
-        return self._optimizer if has_updated else None
+        # An assignment to `.data` runs no operator, but gives the weight other memory.
+        is_replaced = self._weights and not self._optimizers.has_any and self._weights != self._allocations()
+        if not self._has_updated and not is_replaced:
+            return None
+        self._has_updated, self._weights = False, set()
+        return self._optimizer
+
+    def _allocations(self) -> set[Any]:
+        return set(filter(None, map(self._log.allocation_of, held_by(self._optimizer))))

@@ -166,6 +166,7 @@ def install(settings: Settings, findings: Findings) -> None:
                "StreamContext": StreamContext, "_compile_kernel": _compiled_kernel}
     for module in (torch.cuda, torch.cuda.memory, torch.cuda.random, torch.cuda.profiler):
         replace_if_present(module, **members)
+    replace_if_present(torch._C, _accelerator_setAllocatorSettings=configure_allocator)
     replace(torch, Generator=Generator)
     # Activation checkpointing saves the random state only of a GPU that is initialized.
     supply(torch.cuda, default_generators=(Generator("cuda"),) * max(settings.gpus_per_node, nvml.MAX_HANDLES),
