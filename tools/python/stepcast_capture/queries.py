@@ -24,7 +24,7 @@ from stepcast_capture.values import tensors_in
 SENSORS = {"power_draw": nvml.SENSORS["PowerUsage"], "temperature": nvml.SENSORS["Temperature"],
            "clock_rate": nvml.SENSORS["ClockInfo"], "memory_usage": 0, "device_memory_used": 0}
 # The layout of memory_stats_as_nested_dict(), with zeros as in memory_stats().
-NESTED_STATS = {
+NESTED_STATS: dict[str, Any] = {
     **dict.fromkeys("num_alloc_retries num_ooms num_sync_all_streams num_device_alloc num_device_free".split(), 0),
     **dict.fromkeys("allocation segment active inactive_split allocated_bytes reserved_bytes active_bytes "
                     "inactive_split_bytes requested_bytes".split(),
