@@ -7,6 +7,7 @@
 
 #include "sim/apps/choose/advice/allocation_history.h"
 #include "sim/base/plain_text.h"
+#include "sim/capture/operator_traffic.h"
 
 namespace stepcast::advice {
 
@@ -62,10 +63,7 @@ void EditableStep::borrow_sources() {
 }
 
 std::string_view EditableStep::name(const RecordedOperator& op) const {
-  std::string_view name = rank_.text(op.name);
-  if (name.starts_with("aten.")) name.remove_prefix(5);
-  if (name.ends_with('_')) name.remove_suffix(1);
-  return name;
+  return bare_operator_name(rank_.text(op.name));
 }
 
 bool EditableStep::is(const RecordedOperator& op, std::string_view names) const {
