@@ -334,10 +334,23 @@ TEST(Detection, PaddingGrowsBothSidesOfASquareTensor) {
   })(padded);
 }
 
+// DeepSeek's MLA has queries of 192 and values of 128. FlashAttention needs equal sizes.
+TEST(Detection, FlashAttentionTakesNoOtherSizeOfValues) {
+  RankHeader hopper;
+  hopper.compute_capability = 90;
+  const RecordedTensor query{.dtype = Dtype::kBf16, .shape = {1, 1, 8, 192}};
+  hopper.torch = "2.10.0";
+  EXPECT_EQ(attention_operator(hopper, query, 128, false),
+            "aten._scaled_dot_product_efficient_attention");
+  hopper.torch = "2.13.0";
+  EXPECT_EQ(attention_operator(hopper, query, 128, false),
+            "aten._scaled_dot_product_cudnn_attention");
+}
+
 TEST(Detection, CudnnTakesNoUnalignedHeads) {
   RankHeader hopper;
   hopper.compute_capability = 90;
-  EXPECT_EQ(attention_operator(hopper, {.dtype = Dtype::kBf16, .shape = {1, 1, 8, 62}}, false),
+  EXPECT_EQ(attention_operator(hopper, {.dtype = Dtype::kBf16, .shape = {1, 1, 8, 62}}, 62, false),
             "aten._scaled_dot_product_flash_attention");
 }
 

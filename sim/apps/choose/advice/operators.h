@@ -60,8 +60,8 @@ std::string block_of(const std::string& module, int depth);
 int capability_of(const RankHeader& header);
 
 /// Returns the name of the forward operator to which scaled_dot_product_attention dispatches for
-/// the tensor `query` on the captured device.
+/// the tensor `query` and values with heads of size `value_dim` on the captured device.
 std::string attention_operator(const RankHeader& header, const RecordedTensor& query,
-                               bool has_mask);
+                               std::int64_t value_dim, bool has_mask);
 
 }  // namespace stepcast::advice

@@ -8,6 +8,7 @@
 
 #include "sim/apps/choose/advice/dataflow.h"
 #include "sim/apps/choose/advice/rule.h"
+#include "sim/capture/shaped_operators.h"
 
 namespace stepcast::advice {
 namespace {
@@ -170,11 +171,14 @@ class Autocaster {
 
   void choose_attention(RecordedOperator& op) {
     const bool is_backward = op.phase == Phase::kBackward;
-    const auto tensors = std::ranges::count_if(
-        op.inputs, [](const RecordedTensor& input) { return input.shape.size() == 4; });
-    op.name = step_.text_of(
-        attention_operator(step_.header(), op.inputs[0], tensors > (is_backward ? 5 : 3)) +
-        (is_backward ? "_backward" : ""));
+    const std::size_t query = is_backward ? 1 : 0;
+    if (op.inputs.size() < query + 3 || op.inputs[query + 2].shape.size() != 4 ||
+        op.inputs[query].shape.size() != 4)
+      return;
+    op.name = step_.text_of(attention_operator(step_.header(), op.inputs[query],
+                                               op.inputs[query + 2].shape.back(),
+                                               has_attention_mask(op, query)) +
+                            (is_backward ? "_backward" : ""));
   }
 
   /// Returns whether `op` is the log_softmax of cross_entropy, which runs in the dtype of the

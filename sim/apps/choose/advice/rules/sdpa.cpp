@@ -237,7 +237,7 @@ class AttentionFuser {
           shaped(as_bias(*attention.mask, value.dtype, attention.values), queries, keys));
     const RecordedTensor output = shaped(copied(attention.values), queries, value_head);
     const std::string name =
-        attention_operator(step_.header(), inputs[0], attention.mask.has_value());
+        attention_operator(step_.header(), inputs[0], value_head, attention.mask.has_value());
     add_fused(name, attention, attention.values, inputs, {output});
     removed_.insert(attention.forward.begin(), attention.forward.end());
     if (attention.backward.empty()) return;
