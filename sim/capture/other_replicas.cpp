@@ -1,6 +1,7 @@
 #include "sim/capture/other_replicas.h"
 
 #include <algorithm>
+#include <map>
 #include <set>
 
 #include "sim/base/plain_text.h"
@@ -60,15 +61,32 @@ bool move_group(RecordedGroup& group, const ReplicaAxis& axis, std::int64_t new_
   return true;
 }
 
-/// Returns whether `transfer` may distribute updated weights. DDP also broadcasts the model's
+/// Returns whether the rank's own optimizer writes every trained weight of the model. Dtypes are
+/// counted separately, since a shard may be written both as master weights and in 16 bits.
+bool updates_all_weights(const RankRecord& rank) {
+  std::set<std::uint32_t> seen;
+  std::map<Dtype, double> weights;
+  for (const StepEntry& entry : rank.step)
+    if (const auto* op = std::get_if<RecordedOperator>(&entry);
+        op && op->phase == Phase::kOptimizer)
+      for (const RecordedTensor& output : op->outputs)
+        if (output.allocation != kNone && seen.insert(output.allocation).second &&
+            rank.memory.allocations[output.allocation].category == BufferCategory::kParameters)
+          weights[output.dtype] += output.elements();
+  return !rank.header.parameters_are_per_rank &&
+         std::ranges::any_of(weights, [&](const auto& each) {
+           return each.second == static_cast<double>(rank.header.trainable_parameters);
+         });
+}
+
+/// Returns whether `transfer` may broadcast updated weights. DDP also broadcasts the model's
 /// buffers, but in a copy that the forward pass makes.
-bool may_spread_weights(const RecordedTransfer& transfer, const RankRecord& rank) {
-  if (transfer.kind != CollectiveKind::kBroadcast)
-    return transfer.kind == CollectiveKind::kAllGather;
-  return std::ranges::none_of(transfer.written, [&](std::uint32_t id) {
-    const Allocation& written = rank.memory.allocations[id];
-    return written.category == BufferCategory::kActivations && written.module != 0;
-  });
+bool may_broadcast_weights(const RecordedTransfer& transfer, const RankRecord& rank) {
+  return transfer.kind == CollectiveKind::kBroadcast &&
+         std::ranges::none_of(transfer.written, [&](std::uint32_t id) {
+           const Allocation& written = rank.memory.allocations[id];
+           return written.category == BufferCategory::kActivations && written.module != 0;
+         });
 }
 
 /// Returns the process group over which the optimizer state is sharded, or null if it is not
@@ -77,9 +95,14 @@ const RecordedGroup* shard_group(const RankRecord& rank) {
   const RecordedGroup* shards = nullptr;
   std::int64_t tp = 1;
   Bytes gathered(0);
+  // A contrastive loss may gather more bytes of activations than there are trained weights.
+  const bool may_gather_weights = !updates_all_weights(rank);
   for_each_payload(rank, [&](const RecordedTransfer& transfer, const RecordedGroup& group) {
     if (group.role == GroupRole::kTensor) tp = std::max(tp, std::ssize(group.ranks));
-    if (group.role != GroupRole::kData || !may_spread_weights(transfer, rank)) return;
+    const bool spreads_weights = transfer.kind == CollectiveKind::kAllGather
+                                     ? may_gather_weights
+                                     : may_broadcast_weights(transfer, rank);
+    if (group.role != GroupRole::kData || !spreads_weights) return;
     gathered += transfer.size;
     shards = &group;
   });

@@ -38,11 +38,6 @@ Dtype arithmetic_dtype(const RecordedTensor& tensor, bool allows_tf32) {
   return tensor.dtype == Dtype::kFp32 && allows_tf32 ? Dtype::kTf32 : tensor.dtype;
 }
 
-Kernel pass_over(double bytes, std::string_view report_class, const RecordedOperator& op) {
-  return operator_kernel(
-      {.report_class = report_class, .bytes = Bytes(checked_work(bytes)), .pass = pass_of(op)});
-}
-
 Kernels product(const RecordedOperator& op, KernelKind kind, Dtype dtype, ProductDims d) {
   if (dtype == Dtype::kFp4) d.k *= 2;  // PyTorch packs two values into each element.
   const double flops = 2 * real(d.m) * real(d.n) * real(d.k) * real(d.batch);
@@ -143,7 +138,8 @@ Kernels recorded_attention(const RecordedOperator& op, const RankHeader&, std::s
   auto [values_batch, kv_heads, keys, value_dim] =
       attention_shape(op, first + 2, kHasHeadsFirst, "k");
   if (checked_work(op.inputs[first].elements() * real(keys)) == 0) return {};
-  require(value_dim > 0 && value_dim <= 4 * head_dim && kv_heads > 0 && kv_heads <= heads);
+  require(value_dim > 0 && kv_heads > 0 && kv_heads <= heads);
+  checked_work(real(batch * heads * queries) * real(keys) * real(value_dim));
   if (const auto& shape = op.inputs[first].shape; shape.size() == 3) {
     // The number of packed sequences was rounded, so scale their lengths to keep the scores.
     const double scale = std::sqrt(real(shape[0]) / real(batch * queries));
@@ -201,8 +197,10 @@ Kernels recorded_convolution(const RecordedOperator& op, const RankHeader& heade
   for (const KernelKind kind : convolution.passes)
     kernels.push_back(convolution_kernel(op, kind, convolution.dtype, convolution.dims));
   if (convolution.has_bias)
-    kernels.push_back(
-        pass_over((first == 0 ? 2 : 1) * convolution.output.bytes, "elementwise", op));
+    kernels.push_back(operator_kernel(
+        {.report_class = "elementwise",
+         .bytes = Bytes(checked_work((first == 0 ? 2 : 1) * convolution.output.bytes)),
+         .pass = pass_of(op)}));
   return kernels;
 }
 

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "sim/capture/other_replicas.h"
 #include "tests/capture/written_records.h"
 
 namespace stepcast {
@@ -55,6 +56,26 @@ TEST(Record, GemmsKeepTheirFlopsWhenTheyAreThinOrSplit) {
   const Kernel experts = kernels_of(
       "aten._grouped_mm", "0:bfloat16:4096x64:1 0:bfloat16:8x64x32:1 > 0:bfloat16:4096x32:1")[0];
   EXPECT_EQ(experts.dims, (KernelDims{512, 32, 64, 8}));
+}
+
+// SAGAN's values are 8 times as wide as its queries: 2 x 64 x 64 x (16 + 128) FLOPs.
+TEST(Record, ValuesMayBeFarWiderThanQueries) {
+  const Kernel attention =
+      kernels_of("aten._scaled_dot_product_efficient_attention",
+                 "0:float32:1x1x64x16:1 0:float32:1x1x64x16:1 0:float32:1x1x64x128:1 >")[0];
+  EXPECT_EQ(flops_of(attention), Flops(2.0 * 64 * 64 * 144));
+}
+
+// The model has 9 trained weights, so a rank that updates all 9 gathers something else.
+TEST(Record, GatheredActivationsAreNoShardedState) {
+  for (const int updated : {2, 9}) {
+    const std::string weights = "1:float32:" + std::to_string(updated) + ":8";
+    const std::string lines = "collective 1 all_gather 0 4000000 float32 0 -1 2\nop 1 0 update 0 " +
+                              weights + " > " + weights + "\n";
+    Record record = parse_record(record_of(lines, "aten.add_"), "");
+    EXPECT_EQ(shards_state(record.ranks[0]), updated < 9);
+    EXPECT_EQ(change_replicas(record, 16).empty(), updated < 9);
+  }
 }
 
 TEST(Record, ConvolutionsOfAnyFormKeepTheirFlops) {
