@@ -41,6 +41,11 @@ class Counting(InAFolder):
         self.assertRegex(stepcast(self.folder, *question).stderr, "several times.*capture.samples_per_step")
         self.assertEqual(stepcast(self.folder, *question, "--set", "capture.samples_per_step=8").returncode, 0)
 
+    def test_a_repeated_capture_keeps_the_stated_batch(self) -> None:
+        self.loop("twice", "--samples-per-step", "6")
+        done = stepcast(self.folder, "capture", "run.json", "--topology", "h100", "-o", "run.json", "--json")
+        self.assertEqual(json.loads(done.stdout)["global_batch_size"], 6)
+
     def test_models_of_one_size_that_disagree_make_the_batch_doubtful(self) -> None:
         self.assertIn("may be miscounted", self.loop("coarse_and_fine").warnings[0])
 

@@ -34,6 +34,8 @@ struct CaptureArguments : FormatArguments {
   std::vector<std::string> command, changes;
   CaptureRecipe recipe;
   std::int64_t gpus = 0, tokens_per_step = 0, samples_per_step = 0, measured_steps = 0;
+  /// The number of GPUs whose batch the two counts above are, or 0 if it is that of `gpus`.
+  std::int64_t gpus_of_batch = 0;
   bool closes_network = false;
 };
 
@@ -50,7 +52,10 @@ std::string captured_scenario(const CaptureArguments& arguments,
   json.member("file", (is_linked ? std::filesystem::absolute(record) : record.filename()).string());
   for (const auto& [key, count] : {std::pair{"tokens_per_step", arguments.tokens_per_step},
                                    {"samples_per_step", arguments.samples_per_step}})
-    if (count > 0) json.member(key, count);
+    if (count > 0)
+      json.member(key, arguments.gpus_of_batch == 0
+                           ? count
+                           : count * arguments.gpus / arguments.gpus_of_batch);
   json.end_object();
   const std::filesystem::path folder = std::filesystem::absolute(record).parent_path();
   const auto write_reference = [&](const char* key, const std::string& value) {
@@ -77,8 +82,9 @@ std::string captured_scenario(const CaptureArguments& arguments,
 }
 
 /// Returns the command and options with which to run the capture. If the user passed the scenario
-/// of an earlier capture instead of a script, that capture's command is reused.
-CaptureRecipe recipe_of(const CaptureArguments& arguments, const Library& library) {
+/// of an earlier capture instead of a script, that capture's command is reused, and its stated
+/// batch is copied to `arguments` unless they state one.
+CaptureRecipe recipe_of(CaptureArguments& arguments, const Library& library) {
   const std::vector<std::string> words =
       arguments.command.empty() ? std::vector{arguments.script} : arguments.command;
   CaptureRecipe recipe = arguments.recipe;
@@ -100,6 +106,11 @@ CaptureRecipe recipe_of(const CaptureArguments& arguments, const Library& librar
                             known->stand_ins.end());
     recipe.force |= known->force;
     if (recipe.max_steps == CaptureRecipe().max_steps) recipe.max_steps = known->max_steps;
+    if (arguments.tokens_per_step + arguments.samples_per_step == 0) {
+      arguments.tokens_per_step = earlier.capture.tokens_per_step;
+      arguments.samples_per_step = earlier.capture.samples_per_step;
+      arguments.gpus_of_batch = earlier.recorded->origin.ranks;
+    }
   }
   recipe.command.closes_network |= arguments.closes_network;
   return recipe;
