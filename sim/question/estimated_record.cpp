@@ -11,24 +11,13 @@
 
 #include "sim/capture/other_replicas.h"
 #include "sim/capture/recorded_kernels.h"
+#include "sim/capture/sdpa_backend.h"
 #include "sim/capture/shaped_operators.h"
 
 namespace stepcast {
 namespace {
 
 constexpr std::int64_t kAmpereCapability = 80, kHopperCapability = 90;
-
-std::int64_t captured_capability(const RankHeader& header) {
-  return header.compute_capability > 0
-             ? header.compute_capability
-             : default_cuda_features(header.generation, header.gpu).compute_capability;
-}
-
-/// Returns whether SDPA tries cuDNN first, as tools/python/stepcast_capture/attention.py decides
-/// for PyPI's builds. The cuDNN of PyTorch 2.10, the oldest supported release, is too old for that.
-bool prefers_cudnn(const RankHeader& header, std::int64_t capability) {
-  return !header.torch.starts_with("2.10.") && (capability / 10 == 9 || capability / 10 == 10);
-}
 
 /// The name of an attention operator on another GPU, and whether PyTorch itself makes that choice.
 struct ConvertedAttention {
@@ -44,8 +33,9 @@ ConvertedAttention converted_attention(const RankRecord& rank, const RecordedOpe
   const bool is_backward = first > 0;
   if (attention_implementation_of(name) == "FA3" && capability != kHopperCapability)
     return {is_backward ? "flash_attn._backward" : "flash_attn._forward", false};
-  if (!name.starts_with("aten._scaled_dot_product_") || op.inputs.size() < first + 2 ||
-      op.inputs[first].shape.size() != 4 || op.inputs[first + 1].shape.size() != 4)
+  if (!name.starts_with("aten._scaled_dot_product_") || op.inputs.size() < first + 3 ||
+      op.inputs[first].shape.size() != 4 || op.inputs[first + 1].shape.size() != 4 ||
+      op.inputs[first + 2].shape.size() != 4)
     return {name, capability >= kAmpereCapability};
   const auto sdpa = [&](const std::string& backend) {
     return "aten._scaled_dot_product_" + backend + "_attention" + (is_backward ? "_backward" : "");
@@ -53,15 +43,14 @@ ConvertedAttention converted_attention(const RankRecord& rank, const RecordedOpe
   const RecordedTensor &queries = op.inputs[first], &keys = op.inputs[first + 1];
   // With grouped-query attention, SDPA may have to fall back to its unfused backend.
   if (capability < kAmpereCapability) return {sdpa("efficient"), queries.shape[1] == keys.shape[1]};
-  const bool was_preferred = prefers_cudnn(rank.header, captured_capability(rank.header));
   const bool is_preferred = prefers_cudnn(rank.header, capability);
-  constexpr std::int64_t kMaxCudnnHeadDim = 128;
-  if (is_preferred && !was_preferred && size_of(queries.dtype) == 2 &&
-      queries.shape[3] <= kMaxCudnnHeadDim)
-    return {sdpa("cudnn")};
-  if (was_preferred && !is_preferred && name == sdpa("cudnn"))
-    return {sdpa(has_attention_mask(op, first) ? "efficient" : "flash")};
-  return {name};
+  if (is_preferred == prefers_cudnn(rank.header, capability_of(rank.header))) return {name};
+  const std::string chosen =
+      attention_operator(rank.header, capability, queries, op.inputs[first + 2].shape[3],
+                         has_attention_mask(op, first)) +
+      (is_backward ? "_backward" : "");
+  // The script may have selected a backend itself, so only the switch to or from cuDNN applies.
+  return {(is_preferred ? chosen : name) == sdpa("cudnn") ? chosen : name};
 }
 
 /// Renames the attention operators of `rank`, and returns whether all choices are certain.
@@ -182,7 +171,7 @@ void restore_sharding(RankRecord& rank, const ShardCollectives& hidden) {
 }  // namespace
 
 bool can_convert_record(const RankHeader& header, const Device& device) {
-  const std::int64_t from = captured_capability(header);
+  const std::int64_t from = capability_of(header);
   const std::int64_t to = device.cuda_features().compute_capability;
   return from > 0 && to > 0 && (from >= kAmpereCapability || to < kAmpereCapability);
 }

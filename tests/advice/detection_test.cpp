@@ -3,6 +3,7 @@
 
 #include <functional>
 
+#include "sim/capture/sdpa_backend.h"
 #include "sim/predict/load/load_capture.h"
 #include "sim/workload/recorded_step.h"
 #include "tests/advice/stored_scripts.h"
@@ -340,18 +341,19 @@ TEST(Detection, FlashAttentionTakesNoOtherSizeOfValues) {
   hopper.compute_capability = 90;
   const RecordedTensor query{.dtype = Dtype::kBf16, .shape = {1, 1, 8, 192}};
   hopper.torch = "2.10.0";
-  EXPECT_EQ(attention_operator(hopper, query, 128, false),
+  EXPECT_EQ(attention_operator(hopper, 90, query, 128, false),
             "aten._scaled_dot_product_efficient_attention");
   hopper.torch = "2.13.0";
-  EXPECT_EQ(attention_operator(hopper, query, 128, false),
+  EXPECT_EQ(attention_operator(hopper, 90, query, 128, false),
             "aten._scaled_dot_product_cudnn_attention");
 }
 
 TEST(Detection, CudnnTakesNoUnalignedHeads) {
   RankHeader hopper;
   hopper.compute_capability = 90;
-  EXPECT_EQ(attention_operator(hopper, {.dtype = Dtype::kBf16, .shape = {1, 1, 8, 62}}, 62, false),
-            "aten._scaled_dot_product_flash_attention");
+  EXPECT_EQ(
+      attention_operator(hopper, 90, {.dtype = Dtype::kBf16, .shape = {1, 1, 8, 62}}, 62, false),
+      "aten._scaled_dot_product_flash_attention");
 }
 
 }  // namespace

@@ -11,6 +11,7 @@
 #include "sim/base/numerics/portable_math.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
+#include "sim/capture/sdpa_backend.h"
 #include "sim/report/training_cost.h"
 #include "sim/stepcast.h"
 #include "sim/workload/recorded_step.h"

@@ -4,6 +4,7 @@
 
 #include "sim/base/error.h"
 #include "sim/capture/other_replicas.h"
+#include "sim/capture/sdpa_backend.h"
 #include "sim/predict/load/load_capture.h"
 #include "sim/workload/recorded_step.h"
 

@@ -1,7 +1,6 @@
 #include "sim/apps/choose/advice/operators.h"
 
 #include "sim/base/plain_text.h"
-#include "sim/topology/generation.h"
 
 namespace stepcast::advice {
 
@@ -52,30 +51,6 @@ std::string block_of(const std::string& module, int depth) {
     if (name.find_first_not_of("0123456789") == std::string::npos && --depth == 0) return path;
   }
   return "";
-}
-
-int capability_of(const RankHeader& header) {
-  if (header.compute_capability > 0) return static_cast<int>(header.compute_capability);
-  return static_cast<int>(default_cuda_features(header.generation, header.gpu).compute_capability);
-}
-
-/// Chooses the backend of scaled_dot_product_attention with a simplified version of PyTorch's
-/// rules. The full rules are in tools/python/stepcast_capture/attention.py.
-std::string attention_operator(const RankHeader& header, const RecordedTensor& query,
-                               std::int64_t value_dim, bool has_mask) {
-  const int capability = capability_of(header);
-  if (capability == 0) return "aten._scaled_dot_product_flash_attention_for_cpu";
-  const bool prefers_cudnn =
-      capability >= 90 && capability < 110 && !header.torch.starts_with("2.10.");
-  const bool has_choice = capability >= 80 && is_half(query);
-  const std::int64_t head_dim = query.shape.back();
-  const bool fits_cudnn =
-      head_dim % 8 == 0 && value_dim % 8 == 0 &&
-      ((head_dim <= 128 && value_dim <= 128) || (head_dim == 192 && value_dim == 128));
-  if (has_choice && prefers_cudnn && fits_cudnn) return "aten._scaled_dot_product_cudnn_attention";
-  return has_choice && !has_mask && head_dim == value_dim && head_dim <= 256
-             ? "aten._scaled_dot_product_flash_attention"
-             : "aten._scaled_dot_product_efficient_attention";
 }
 
 }  // namespace stepcast::advice

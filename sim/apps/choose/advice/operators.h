@@ -56,12 +56,4 @@ inline const RecordedTensor& right_of(const RecordedOperator& gemm) { return gem
 /// as "layers.3" for "layers.3.mlp.0" at depth 1. Returns "" if there are fewer numeric components.
 std::string block_of(const std::string& module, int depth);
 
-/// Returns the compute capability of the captured GPU, or 0 for a CPU.
-int capability_of(const RankHeader& header);
-
-/// Returns the name of the forward operator to which scaled_dot_product_attention dispatches for
-/// the tensor `query` and values with heads of size `value_dim` on the captured device.
-std::string attention_operator(const RankHeader& header, const RecordedTensor& query,
-                               std::int64_t value_dim, bool has_mask);
-
 }  // namespace stepcast::advice

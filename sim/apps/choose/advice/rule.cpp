@@ -15,6 +15,7 @@ const std::vector<Rule>& rules() {
     std::vector<Rule> listed;
 #define STEPCAST_RULE(file) listed.emplace_back(file##_rule()).name = #file;
 #include "advice_rules.inc"
+#include "sim/capture/sdpa_backend.h"
 #undef STEPCAST_RULE
     return listed;
   }();

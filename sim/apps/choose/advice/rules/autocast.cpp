@@ -8,6 +8,7 @@
 
 #include "sim/apps/choose/advice/dataflow.h"
 #include "sim/apps/choose/advice/rule.h"
+#include "sim/capture/sdpa_backend.h"
 #include "sim/capture/shaped_operators.h"
 
 namespace stepcast::advice {
@@ -175,8 +176,8 @@ class Autocaster {
     if (op.inputs.size() < query + 3 || op.inputs[query + 2].shape.size() != 4 ||
         op.inputs[query].shape.size() != 4)
       return;
-    op.name = step_.text_of(attention_operator(step_.header(), op.inputs[query],
-                                               op.inputs[query + 2].shape.back(),
+    op.name = step_.text_of(attention_operator(step_.header(), capability_of(step_.header()),
+                                               op.inputs[query], op.inputs[query + 2].shape.back(),
                                                has_attention_mask(op, query)) +
                             (is_backward ? "_backward" : ""));
   }
@@ -328,7 +329,7 @@ Edit autocast_edit(const EditableStep& step, Dtype half) {
 }
 
 std::optional<Finding> find_autocast(const EditableStep& step, const Report&) {
-  const int capability = capability_of(step.header());
+  const std::int64_t capability = capability_of(step.header());
   // Require more than half of the FLOPs to be in fp32, because a script that already uses mixed
   // precision may deliberately keep a few GEMMs in fp32.
   if (capability < 70 ||

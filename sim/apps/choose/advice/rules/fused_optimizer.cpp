@@ -4,6 +4,7 @@
 
 #include "sim/apps/choose/advice/rule.h"
 #include "sim/base/plain_text.h"
+#include "sim/capture/sdpa_backend.h"
 
 namespace stepcast::advice {
 namespace {

@@ -7,6 +7,7 @@
 #include "sim/apps/choose/advice/dataflow.h"
 #include "sim/apps/choose/advice/rule.h"
 #include "sim/base/plain_text.h"
+#include "sim/capture/sdpa_backend.h"
 
 namespace stepcast::advice {
 namespace {
@@ -236,8 +237,8 @@ class AttentionFuser {
       inputs.push_back(
           shaped(as_bias(*attention.mask, value.dtype, attention.values), queries, keys));
     const RecordedTensor output = shaped(copied(attention.values), queries, value_head);
-    const std::string name =
-        attention_operator(step_.header(), inputs[0], value_head, attention.mask.has_value());
+    const std::string name = attention_operator(step_.header(), capability_of(step_.header()),
+                                                inputs[0], value_head, attention.mask.has_value());
     add_fused(name, attention, attention.values, inputs, {output});
     removed_.insert(attention.forward.begin(), attention.forward.end());
     if (attention.backward.empty()) return;
@@ -426,7 +427,7 @@ Edit attention_edit(const EditableStep& step, const std::vector<Attention>& foun
 /// Returns whether a fused kernel accepts `query`. On a GPU, none takes fp64, and only
 /// FlashAttention pads a head whose size is not a multiple of 16 bytes.
 bool has_fused_kernel(const RankHeader& header, const RecordedTensor& query, bool has_mask) {
-  const int capability = capability_of(header);
+  const std::int64_t capability = capability_of(header);
   if (capability > 0 && !is_fp32(query) && !is_half(query)) return false;
   return query.shape[2] * size_of(query.dtype) % 16 == 0 ||
          (is_half(query) && !has_mask && (capability == 0 || capability >= 80));

@@ -1,6 +1,7 @@
 // Suggests TF32 if GEMMs run in fp32 without tensor cores.
 
 #include "sim/apps/choose/advice/rule.h"
+#include "sim/capture/sdpa_backend.h"
 
 namespace stepcast::advice {
 namespace {
