@@ -1,4 +1,5 @@
 // Self-attention: projections and the core between them.
+#include <numeric>
 #include <utility>
 
 #include "sim/model/layers/attention_core.h"
@@ -26,27 +27,10 @@ AttentionCore packed_core(GraphBuilder& graph, TensorId qkv, const Heads& heads)
           .sinks = add_sinks(graph, heads)};
 }
 
-/// Projects queries and keys, and packs them with a copy of the keys as values.
-TensorId add_projection_without_values(GraphBuilder& graph, TensorId input, const Heads& heads) {
-  const std::int64_t tokens = graph.shape().tokens(), width = heads.projection();
-  const std::int64_t queries = heads.query * heads.dim, keys = heads.key * heads.dim;
-  const TensorId both = graph.linear({.name = "attention.qk",
-                                      .split = SplitAxis::kRows,
-                                      .input = input,
-                                      .rows = tokens,
-                                      .inputs = graph.model().hidden_size,
-                                      .outputs = queries + keys,
-                                      .bias = graph.model().qkv_bias,
-                                      .sections = {queries, keys},
-                                      .submodule = Submodule::kQkvProjection});
-  const Layout dense = Layout::dense(tokens, keys);
-  const TensorId values =
-      add_pieces(graph, "attention.values", tokens * keys,
-                 {{both, Layout::columns_of(tokens, queries + keys, queries, keys), dense}});
-  return add_pieces(graph, "attention.qkv", tokens * width,
-                    {{both, Layout::dense(tokens, queries + keys),
-                      Layout::columns_of(tokens, width, 0, queries + keys)},
-                     {values, dense, Layout::columns_of(tokens, width, queries + keys, keys)}});
+/// With fewer KV heads than ranks, Megatron-Core shards the projection evenly, all-gathers it and
+/// takes its own heads.
+bool gathers_heads(const GraphBuilder& graph) {
+  return graph.shape().tp > graph.model().num_kv_heads && graph.shape().traits.packed_qkv;
 }
 
 /// Returns the width of this rank's output gate, or 0 if attention has none.
@@ -54,62 +38,42 @@ std::int64_t gate_width(const GraphBuilder& graph, const Heads& heads) {
   return graph.model().attention_output_gate ? heads.query * heads.dim : 0;
 }
 
-/// Queries, keys and values in one product. With an output gate, the gates follow the queries.
+/// Queries, keys and values in one product. With an output gate, the gates follow the queries. If
+/// the keys serve as values, they are projected once and copied.
 TensorId add_projection(GraphBuilder& graph, TensorId input, const Heads& heads) {
-  if (graph.run().keys_as_values) return add_projection_without_values(graph, input, heads);
-  const std::int64_t tokens = graph.shape().tokens(), gate = gate_width(graph, heads);
-  std::vector sections = {heads.query * heads.dim, heads.key * heads.dim, heads.key * heads.dim};
-  if (gate > 0) sections.insert(sections.begin() + 1, gate);
-  return graph.linear(
-      {.name = "attention.qkv",
-       .split = SplitAxis::kRows,
-       .input = input,
-       .rows = tokens,
-       .inputs = graph.model().hidden_size,
-       .outputs = heads.projection() + gate,
-       .bias = graph.model().qkv_bias,
-       .sections = sections,
-       .submodule = Submodule::kQkvProjection,
-       .projection = gate > 0 ? Projection::Kind::kGatedQkv : Projection::Kind::kQkv});
-}
-
-/// With fewer KV heads than ranks, Megatron-Core shards the projection evenly, all-gathers it and
-/// takes its own heads. The backward pass reduce-scatters the gradient.
-TensorId gather_heads(GraphBuilder& graph, TensorId qkv, const Heads& heads) {
-  const Model& model = graph.model();
   const std::int64_t tokens = graph.shape().tokens(), tp = graph.shape().tp;
-  const std::int64_t gate = gate_width(graph, heads);
-  const std::int64_t projected = (graph.run().keys_as_values ? 1 : 2) * model.num_kv_heads;
-  const std::int64_t width = (model.num_heads + projected) * heads.dim + tp * gate;
-  const std::int64_t part = tokens * width / tp, own = tokens * (heads.projection() + gate);
-  const TensorId shard = graph.activation("attention.gather.shard", part);
-  const TensorId whole = graph.activation("attention.gather.whole", part * tp);
-  const TensorId output = graph.activation("attention.gather", own);
-  const Layout in_shard = Layout::dense(1, part), in_own = Layout::dense(1, own);
-  const auto copy = [&](std::int64_t elements, const OperandRef& from, const OperandRef& to) {
-    return graph.streaming(KernelKind::kCopy, elements, 0, {from, to});
-  };
-  Operator op{.name = "attention.gather", .inputs = {qkv}, .outputs = {output}};
-  op.inner = {shard, whole};
-  op.forward = {copy(part, value(qkv, in_shard), value(shard, in_shard)),
-                copy(own, value(whole, in_own), value(output, in_own))};
-  op.backward = {copy(own, gradient(output, in_own), value(whole, in_own)),
-                 copy(own, value(shard, in_shard), gradient(qkv, in_own))};
-  using enum SlotExchange::When;
-  op.exchanges = {{.when = kAmidForward,
-                   .kind = CollectiveKind::kAllGather,
-                   .from = {shard},
-                   .to = {whole},
-                   .begin = 1,
-                   .end = 1},
-                  {.when = kAmidBackward,
-                   .kind = CollectiveKind::kReduceScatter,
-                   .from = {whole},
-                   .to = {shard},
-                   .begin = 1,
-                   .end = 1}};
-  graph.add(std::move(op));
-  return output;
+  const std::int64_t queries = heads.query * heads.dim, gate = gate_width(graph, heads);
+  const std::int64_t keys = heads.key * heads.dim;
+  const std::int64_t own_keys =
+      gathers_heads(graph) ? (graph.model().num_kv_heads * heads.dim + tp - 1) / tp : keys;
+  const bool has_values = !graph.run().keys_as_values;
+  std::vector sections = {queries, own_keys};
+  if (has_values) sections.push_back(own_keys);
+  if (gate > 0) sections.insert(sections.begin() + 1, gate);
+  const Projection::Kind kind = gate > 0 ? Projection::Kind::kGatedQkv : Projection::Kind::kQkv;
+  const TensorId projected =
+      graph.linear({.name = has_values ? "attention.qkv" : "attention.qk",
+                    .split = SplitAxis::kRows,
+                    .input = input,
+                    .rows = tokens,
+                    .inputs = graph.model().hidden_size,
+                    .outputs = std::reduce(sections.begin(), sections.end()),
+                    .bias = graph.model().qkv_bias,
+                    .sections = sections,
+                    .submodule = Submodule::kQkvProjection,
+                    .projection = has_values ? kind : Projection::Kind::kNone});
+  const std::int64_t width = heads.projection();
+  if (gathers_heads(graph))
+    return add_gathered_shards(graph, "attention.gather", projected, tokens * (width + gate), true);
+  if (has_values) return projected;
+  const Layout dense = Layout::dense(tokens, keys);
+  const TensorId values =
+      add_pieces(graph, "attention.values", tokens * keys,
+                 {{projected, Layout::columns_of(tokens, queries + keys, queries, keys), dense}});
+  return add_pieces(graph, "attention.qkv", tokens * width,
+                    {{projected, Layout::dense(tokens, queries + keys),
+                      Layout::columns_of(tokens, width, 0, queries + keys)},
+                     {values, dense, Layout::columns_of(tokens, width, queries + keys, keys)}});
 }
 
 /// Copies the gate out of a gated projection, and replaces `qkv` by the packed remainder.
@@ -201,8 +165,6 @@ TensorId add_attention(GraphBuilder& graph, TensorId input) {
   const bool latent = model.latent_attention.is_used(), normal = model.qk_norm != QkNorm::kNone;
   TensorId qkv =
       latent ? add_latent_projections(graph, input, heads) : add_projection(graph, input, heads);
-  if (shape.tp > model.num_kv_heads && shape.traits.packed_qkv && !latent)
-    qkv = gather_heads(graph, qkv, heads);
   TensorId gate = kNoTensor;
   if (model.attention_output_gate && latent) gate = add_latent_gate(graph, input, heads);
   const std::size_t first_of_core = graph.num_operators();

@@ -48,6 +48,10 @@ TensorId add_pieces(GraphBuilder& graph, const std::string& name, std::int64_t e
                     const std::vector<Piece>& pieces);
 /// Appends a copy of `input`, which has the layout `all`.
 TensorId add_copy(GraphBuilder& graph, const std::string& name, TensorId input, const Layout& all);
+/// All-gathers `input` among the tensor-parallel ranks, and returns `own` elements of the result.
+/// Set `sums_gradient` if the ranks take different elements: the gradient is then reduce-scattered.
+TensorId add_gathered_shards(GraphBuilder& graph, const std::string& name, TensorId input,
+                             std::int64_t own, bool sums_gradient);
 
 /// Turns the first columns of each row of (tokens, width), in heads; the others go along. Returns
 /// its input in a layer without rotary positions.
