@@ -2,13 +2,17 @@
 // stage's token embedding.
 #include <gtest/gtest.h>
 
+#include <algorithm>
+
+#include "sim/compute/dims.h"
 #include "sim/lowering/lower.h"
+#include "sim/model/operators.h"
 #include "sim/program/verify.h"
 
 namespace stepcast {
 namespace {
 
-Job job_with(std::int64_t predictions) {
+Model predicting_model(std::int64_t predictions) {
   Model model;
   model.name = "tiny";
   model.num_layers = 4;
@@ -21,14 +25,35 @@ Job job_with(std::int64_t predictions) {
   model.position_embedding = PositionEmbedding::kRotary;
   model.linear_bias = model.qkv_bias = model.norm_bias = model.tied_embeddings = false;
   model.more_predictions = predictions;
+  return model;
+}
+
+Job predicting_job(const Model& model, std::int64_t tp = 1, bool sequence_parallel = false) {
   Plan plan;
   plan.pp = 2;
+  plan.tp = tp;
+  plan.sequence_parallel = sequence_parallel;
   Training training;
   training.global_batch_size = 2;
   training.seq_len = 8;
   Traits traits;
   traits.flash_attention = true;
   return lower(model, plan, training, traits, {});
+}
+
+Job job_with(std::int64_t predictions) { return predicting_job(predicting_model(predictions)); }
+
+/// Returns the first forward kernel of the operator `name`.
+Kernel kernel_named(const OperatorGraph& graph, const std::string& name) {
+  const auto op = std::ranges::find(graph.operators, name, &Operator::name);
+  return op == graph.operators.end() ? Kernel{} : op->forward.front().kernel;
+}
+
+LocalShape predicting_shape(std::int64_t tp) {
+  LocalShape shape{.seq_len = 8, .padded_vocab = 20};
+  shape.tp = tp;
+  shape.traits.flash_attention = true;
+  return shape;
 }
 
 int sums_of_embedding(const Job& job) {
@@ -63,6 +88,39 @@ TEST(FurtherPredictions, HaveALossEach) {
     EXPECT_EQ(losses(job.programs.front()), 0);
     EXPECT_EQ(losses(job.programs.back()), 1 + predictions);
   }
+}
+
+// eh_proj is column-parallel: each of two ranks multiplies all 8 tokens by 16 / 2 rows of 2 * 16.
+TEST(FurtherPredictions, ShardTheirProjection) {
+  const Model model = predicting_model(1);
+  EXPECT_EQ(kernel_named(head_graph(model, predicting_shape(2)), "mtp0.projection").dims,
+            (KernelDims{8, 8, 32, 1}));
+  for (const bool sequence_parallel : {false, true})
+    EXPECT_EQ(verify(predicting_job(model, 2, sequence_parallel)), std::vector<std::string>{});
+}
+
+// Megatron-Core takes the last layer's specification, and the sliding window of layer 1, 2, ...
+TEST(FurtherPredictions, HaveTheLastLayersMlpAndTheFirstLayersWindows) {
+  Model model = predicting_model(2);
+  model.experts.count = 4;
+  model.experts.per_token = 1;
+  model.experts.ffn_hidden_size = 8;
+  model.layer_runs = {{.window = 4}, {.ffn_hidden_size = 48, .experts = false}};
+  const OperatorGraph head = head_graph(model, predicting_shape(1));
+  EXPECT_EQ(attention_dims(kernel_named(head, "mtp0.attention.core")).window, 4);
+  EXPECT_EQ(attention_dims(kernel_named(head, "mtp1.attention.core")).window, 0);
+  EXPECT_EQ(kernel_named(head, "mtp0.mlp.up").dims, (KernelDims{8, 48, 16, 1}));
+}
+
+// linear_qkv has (4 + 2 * 1) heads of 4 rows, which 4 ranks shard evenly: 6 rows each, not 3 heads.
+TEST(FurtherPredictions, ShardTheProjectionOfFewerKvHeadsThanRanksLikeOtherLayers) {
+  Model model = predicting_model(1);
+  model.num_kv_heads = 1;
+  const LocalShape shape = predicting_shape(4);
+  const KernelDims dims{8, 6, 16, 1};
+  EXPECT_EQ(kernel_named(layer_graph(model, shape, {}), "attention.qkv").dims, dims);
+  EXPECT_EQ(kernel_named(head_graph(model, shape), "mtp0.attention.qkv").dims, dims);
+  EXPECT_EQ(verify(predicting_job(model, 4, true)), std::vector<std::string>{});
 }
 
 TEST(FurtherPredictions, AreTimedOnly) {

@@ -43,13 +43,13 @@ class CountedMix {
   }
 
   /// Returns the weights outside the experts on the ranks of one replica. Each tensor-parallel rank
-  /// has all norms, routers and MTP projections. MTP needs a copy of the embedding on the last
+  /// has all norms and routers. MTP needs a copy of the embedding on the last
   /// stage, which DualPipe has anyway.
   double dense_weights() const {
     const int layer = 4 * kHidden + 2 * tp + (has_experts ? kExperts * tp : 3 * kFfn);
     const int tables = mtp > 0 && pp > 1 && copies == 1 ? 3 : 2;
     return kHidden *
-           ((kLayers + mtp) * layer + tables * kVocabulary + tp + mtp * tp * (2 * kHidden + 3));
+           ((kLayers + mtp) * layer + tables * kVocabulary + tp + mtp * (2 * kHidden + 3 * tp));
   }
   /// Returns the weights on all ranks if ZeRO shards them from stage `sharded_from` on.
   double weights(int sharded_from) const {
