@@ -44,7 +44,7 @@ Job predicting_job(const Model& model, std::int64_t tp = 1, bool sequence_parall
 Job job_with(std::int64_t predictions) { return predicting_job(predicting_model(predictions)); }
 
 /// Returns the first forward kernel of the operator `name`.
-Kernel kernel_named(const OperatorGraph& graph, const std::string& name) {
+Kernel forward_kernel_of(const OperatorGraph& graph, const std::string& name) {
   const auto op = std::ranges::find(graph.operators, name, &Operator::name);
   return op == graph.operators.end() ? Kernel{} : op->forward.front().kernel;
 }
@@ -93,7 +93,7 @@ TEST(FurtherPredictions, HaveALossEach) {
 // eh_proj is column-parallel: each of two ranks multiplies all 8 tokens by 16 / 2 rows of 2 * 16.
 TEST(FurtherPredictions, ShardTheirProjection) {
   const Model model = predicting_model(1);
-  EXPECT_EQ(kernel_named(head_graph(model, predicting_shape(2)), "mtp0.projection").dims,
+  EXPECT_EQ(forward_kernel_of(head_graph(model, predicting_shape(2)), "mtp0.projection").dims,
             (KernelDims{8, 8, 32, 1}));
   for (const bool sequence_parallel : {false, true})
     EXPECT_EQ(verify(predicting_job(model, 2, sequence_parallel)), std::vector<std::string>{});
@@ -107,9 +107,9 @@ TEST(FurtherPredictions, HaveTheLastLayersMlpAndTheFirstLayersWindows) {
   model.experts.ffn_hidden_size = 8;
   model.layer_runs = {{.window = 4}, {.ffn_hidden_size = 48, .experts = false}};
   const OperatorGraph head = head_graph(model, predicting_shape(1));
-  EXPECT_EQ(attention_dims(kernel_named(head, "mtp0.attention.core")).window, 4);
-  EXPECT_EQ(attention_dims(kernel_named(head, "mtp1.attention.core")).window, 0);
-  EXPECT_EQ(kernel_named(head, "mtp0.mlp.up").dims, (KernelDims{8, 48, 16, 1}));
+  EXPECT_EQ(attention_dims(forward_kernel_of(head, "mtp0.attention.core")).window, 4);
+  EXPECT_EQ(attention_dims(forward_kernel_of(head, "mtp1.attention.core")).window, 0);
+  EXPECT_EQ(forward_kernel_of(head, "mtp0.mlp.up").dims, (KernelDims{8, 48, 16, 1}));
 }
 
 // linear_qkv has (4 + 2 * 1) heads of 4 rows, which 4 ranks shard evenly: 6 rows each, not 3 heads.
@@ -118,8 +118,8 @@ TEST(FurtherPredictions, ShardTheProjectionOfFewerKvHeadsThanRanksLikeOtherLayer
   model.num_kv_heads = 1;
   const LocalShape shape = predicting_shape(4);
   const KernelDims dims{8, 6, 16, 1};
-  EXPECT_EQ(kernel_named(layer_graph(model, shape, {}), "attention.qkv").dims, dims);
-  EXPECT_EQ(kernel_named(head_graph(model, shape), "mtp0.attention.qkv").dims, dims);
+  EXPECT_EQ(forward_kernel_of(layer_graph(model, shape, {}), "attention.qkv").dims, dims);
+  EXPECT_EQ(forward_kernel_of(head_graph(model, shape), "mtp0.attention.qkv").dims, dims);
   EXPECT_EQ(verify(predicting_job(model, 4, true)), std::vector<std::string>{});
 }
 
