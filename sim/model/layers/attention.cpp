@@ -199,8 +199,8 @@ TensorId add_attention(GraphBuilder& graph, TensorId input) {
   if (!shape.traits.flash_attention || heads_first)
     context = add_copy(graph, "attention.merge", context, Layout::dense(1, context_size));
   if (gate != kNoTensor) {
-    graph.add(gate_operator(graph, "attention.gated", context, gate,
-                            Layout::dense(shape.tokens(), heads.results_width()),
+    const Layout all = Layout::dense(shape.tokens(), heads.results_width());
+    graph.add(gate_operator(graph, "attention.gated", value(gate, all), value(context, all),
                             KernelArguments::Function::kSigmoid));
     context = graph.last_output();
   }

@@ -15,24 +15,13 @@ using Function = KernelArguments::Function;
 /// Appends a gated linear unit, in which the second half of each row gates the first.
 Flow add_gate(GraphBuilder& graph, const std::string& name, const Flow& both) {
   const std::int64_t rows = graph.shape().batch * both.positions(), width = both.features / 2;
-  const Layout all = Layout::dense(rows, width);
-  const Layout value_half = Layout::columns_of(rows, 2 * width, 0, width);
-  const Layout gate_half = Layout::columns_of(rows, 2 * width, width, width);
+  const auto half = [&](std::int64_t first) {
+    return value(both.tensor, Layout::columns_of(rows, 2 * width, first, width));
+  };
+  graph.add(gate_operator(graph, name, half(width), half(0), KernelArguments{}.function));
   Flow output = both;
   output.features = width;
-  output.tensor = graph.activation(name, rows * width);
-  graph.add(
-      {.name = name,
-       .inputs = {both.tensor},
-       .outputs = {output.tensor},
-       .saved = {both.tensor},
-       .forward = {graph.streaming(KernelKind::kSwigluForward, rows * width, 0,
-                                   {value(both.tensor, gate_half), value(both.tensor, value_half),
-                                    value(output.tensor, all)})},
-       .backward = {graph.streaming(KernelKind::kSwigluBackward, rows * width, 0,
-                                    {value(both.tensor, gate_half), value(both.tensor, value_half),
-                                     gradient(output.tensor, all), gradient(both.tensor, gate_half),
-                                     gradient(both.tensor, value_half)})}});
+  output.tensor = graph.last_output();
   return output;
 }
 

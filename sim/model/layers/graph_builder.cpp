@@ -123,14 +123,10 @@ void GraphBuilder::set_submodule(std::size_t first, Submodule submodule) {
       graph_.operators[i].submodule = submodule;
 }
 
-Kernel GraphBuilder::streaming(KernelKind kind, std::int64_t first, std::int64_t second) const {
-  return {.kind = kind, .dtype = shape_->storage(), .dims = {first, second}};
-}
-
 KernelCall GraphBuilder::streaming(KernelKind kind, std::int64_t first, std::int64_t second,
                                    std::vector<OperandRef> operands,
                                    KernelArguments arguments) const {
-  return {.kernel = streaming(kind, first, second),
+  return {.kernel = {.kind = kind, .dtype = shape_->storage(), .dims = {first, second}},
           .operands = std::move(operands),
           .arguments = arguments};
 }

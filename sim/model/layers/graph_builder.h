@@ -130,8 +130,6 @@ class GraphBuilder {
   void set_submodule(std::size_t first, Submodule submodule);
 
   /// Memory-bound kernel of the activations' dtype over `first` (and `second`) elements.
-  Kernel streaming(KernelKind kind, std::int64_t first, std::int64_t second = 0) const;
-  /// The same with its operands and arguments.
   KernelCall streaming(KernelKind kind, std::int64_t first, std::int64_t second,
                        std::vector<OperandRef> operands, KernelArguments arguments = {}) const;
 

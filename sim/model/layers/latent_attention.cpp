@@ -26,8 +26,9 @@ class LatentProjections {
     // Add the KV down-projection before the query projection, so that the backward pass runs the
     // query projection first. If that projection is sharded, its collective overwrites the gradient
     // of `input`, which would erase any earlier contribution.
-    const TensorId down = add_down("attention.latent", Projection::Kind::kKeyValueDown, input,
-                                   latent_.key_value_rank + turning);
+    const TensorId down =
+        add_latent_down(graph_, "attention.latent", Projection::Kind::kKeyValueDown, input,
+                        latent_.key_value_rank + turning);
     const TensorId queries = add_rotary(
         graph_, "attention.query.rotary", add_queries(input),
         {.width = heads_ * (still + turning), .rotated = heads_ * turning, .head_dim = turning});
@@ -39,18 +40,6 @@ class LatentProjections {
   }
 
  private:
-  TensorId add_down(const std::string& name, Projection::Kind kind, TensorId input,
-                    std::int64_t rank) {
-    return graph_.linear({.name = name,
-                          .input = input,
-                          .rows = local_,
-                          .inputs = graph_.model().hidden_size,
-                          .outputs = rank,
-                          .bias = graph_.model().qkv_bias,
-                          .submodule = Submodule::kQkvProjection,
-                          .projection = kind});
-  }
-
   /// Returns the queries: the RoPE elements of all heads, followed by their other elements.
   TensorId add_queries(TensorId input) {
     const std::int64_t still = latent_.head_dim, turning = latent_.rotary_head_dim;
@@ -63,10 +52,10 @@ class LatentProjections {
                                .sections = {heads_ * turning, heads_ * still},
                                .projection = Projection::Kind::kQuery};
     if (latent_.query_rank > 0) {
-      const TensorId down = add_down("attention.query_latent", Projection::Kind::kQueryDown, input,
-                                     latent_.query_rank);
-      layer.input =
-          add_norm_of_rows(graph_, "attention.query_norm", down, rows(latent_.query_rank));
+      const TensorId down =
+          add_latent_down(graph_, "attention.query_latent", Projection::Kind::kQueryDown, input,
+                          latent_.query_rank);
+      layer.input = add_norm_of_width(graph_, "attention.query_norm", down, latent_.query_rank);
       layer.inputs = latent_.query_rank;
       layer.projection = Projection::Kind::kQueryUp;
     }
@@ -80,15 +69,14 @@ class LatentProjections {
                                        {{.from = down,
                                          .at = Layout::columns_of(local_, width, 0, rank),
                                          .to = Layout::dense(local_, rank)}});
-    return graph_.linear(
-        {.name = "attention.key_value",
-         .split = SplitAxis::kRows,
-         .input = add_norm_of_rows(graph_, "attention.latent_norm", latent, rows(rank)),
-         .rows = tokens_,
-         .inputs = rank,
-         .outputs = heads_ * (latent_.head_dim + latent_.value_head_dim),
-         .sections = {heads_ * latent_.head_dim, heads_ * latent_.value_head_dim},
-         .projection = Projection::Kind::kKeyValueUp});
+    return graph_.linear({.name = "attention.key_value",
+                          .split = SplitAxis::kRows,
+                          .input = add_norm_of_width(graph_, "attention.latent_norm", latent, rank),
+                          .rows = tokens_,
+                          .inputs = rank,
+                          .outputs = heads_ * (latent_.head_dim + latent_.value_head_dim),
+                          .sections = {heads_ * latent_.head_dim, heads_ * latent_.value_head_dim},
+                          .projection = Projection::Kind::kKeyValueUp});
   }
 
   /// Returns the RoPE part of the key, which all heads share. It is a slice of `down`, the output
@@ -109,8 +97,7 @@ class LatentProjections {
                        .from = {all, true},
                        .to = {own, true}}};
     } else if (graph_.shape().tp > 1) {
-      op.exchanges = {
-          {.when = kBeforeBackward, .kind = kAllReduce, .from = {all, true}, .to = {all, true}}};
+      op.exchanges = {all_reduce_in_place(kBeforeBackward, {all, true})};
     }
     const Layout at = Layout::columns_of(local_, first + side, first, side);
     const Layout dense = Layout::dense(local_, side);
@@ -151,10 +138,6 @@ class LatentProjections {
           Layout::columns_of(tokens_, packed_, 2 * query_width, values)}});
   }
 
-  NormRows rows(std::int64_t width) const {
-    return {.rows = local_, .width = width, .partial = graph_.shape().splits_sequence()};
-  }
-
   GraphBuilder& graph_;
   const LatentAttention& latent_;
   std::int64_t heads_, local_, tokens_;
@@ -162,6 +145,18 @@ class LatentProjections {
 };
 
 }  // namespace
+
+TensorId add_latent_down(GraphBuilder& graph, const std::string& name, Projection::Kind kind,
+                         TensorId input, std::int64_t width) {
+  return graph.linear({.name = name,
+                       .input = input,
+                       .rows = graph.shape().local_tokens(),
+                       .inputs = graph.model().hidden_size,
+                       .outputs = width,
+                       .bias = graph.model().qkv_bias,
+                       .submodule = Submodule::kQkvProjection,
+                       .projection = kind});
+}
 
 TensorId add_latent_projections(GraphBuilder& graph, TensorId input, const Heads& heads) {
   return LatentProjections(graph, heads).add(input);

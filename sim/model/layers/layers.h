@@ -14,6 +14,9 @@ namespace stepcast {
 /// read the result in eager PyTorch.
 TensorId add_norm(GraphBuilder& graph, const std::string& name, TensorId input,
                   std::int64_t readers = 1);
+/// Appends the norm of `input` (local_tokens, `width`).
+TensorId add_norm_of_width(GraphBuilder& graph, const std::string& name, TensorId input,
+                           std::int64_t width, std::int64_t readers = 1);
 /// The same of other rows, which lie dense in `input`.
 struct NormRows {
   std::int64_t rows = 0, width = 0;
@@ -65,6 +68,9 @@ TensorId add_rotary(GraphBuilder& graph, const std::string& name, TensorId input
 TensorId add_qk_norm(GraphBuilder& graph, TensorId qkv, const Heads& heads);
 /// Queries, keys and values of latent attention from (local_tokens, H), packed and turned.
 TensorId add_latent_projections(GraphBuilder& graph, TensorId input, const Heads& heads);
+/// Appends a down-projection of latent attention, which every tensor-parallel rank holds whole.
+TensorId add_latent_down(GraphBuilder& graph, const std::string& name, Projection::Kind kind,
+                         TensorId input, std::int64_t width);
 /// The learned score of each head that no value belongs to; none where the model has no sinks.
 std::vector<WeightId> add_sinks(GraphBuilder& graph, const Heads& heads);
 /// Projections and attention core; input and result (local_tokens, H).
@@ -86,10 +92,9 @@ TensorId add_swap_to_heads(GraphBuilder& graph, const std::string& name, TensorI
                            std::vector<std::int64_t> sections);
 TensorId add_swap_to_tokens(GraphBuilder& graph, const std::string& name, TensorId input,
                             std::int64_t width);
-/// Returns the operator that computes function(gate) * input, where `gate` lies at `at` of its
-/// tensor and `input` is dense.
-Operator gate_operator(GraphBuilder& graph, const std::string& name, TensorId input, TensorId gate,
-                       const Layout& at, KernelArguments::Function function);
+/// Returns the operator that computes function(gate) * input. Both may be columns of one tensor.
+Operator gate_operator(GraphBuilder& graph, const std::string& name, const OperandRef& gate,
+                       const OperandRef& input, KernelArguments::Function function);
 /// The core where ranks share sequences: `qkv` holds this rank's pieces of them, and so does the
 /// result (tokens, local heads).
 TensorId add_context_parallel_core(GraphBuilder& graph, TensorId qkv);

@@ -13,16 +13,13 @@ namespace {
 /// numbers.
 void add_sentence_head(GraphBuilder& graph, TensorId hidden_states) {
   const std::int64_t hidden = graph.model().hidden_size, batch = graph.shape().batch;
-  const Dtype dtype = graph.shape().storage();
   using enum KernelKind;
   Operator op{.name = "head.pooler", .inputs = {hidden_states}};
   const auto weight = [&](const char* name, std::int64_t rows, std::int64_t columns) {
     op.weights.push_back(graph.weight({.name = name, .shape = {.rows = rows, .columns = columns}}));
   };
-  if (graph.model().pooler) {
-    weight("head.pooler.weight", hidden, hidden);
-    weight("head.pooler.bias", 1, hidden);
-  }
+  weight("head.pooler.weight", hidden, hidden);
+  weight("head.pooler.bias", 1, hidden);
   if (graph.model().nsp_head) {
     weight("head.classifier.weight", 2, hidden);
     weight("head.classifier.bias", 1, 2);
@@ -33,22 +30,16 @@ void add_sentence_head(GraphBuilder& graph, TensorId hidden_states) {
   const Layout first{.rows = batch,
                      .columns = hidden,
                      .row_stride = graph.shape().local_tokens() / batch * hidden};
-  const Layout square = Layout::dense(hidden, hidden), out = Layout::dense(batch, hidden);
-  OperandRef matrix = absent(), matrix_gradient = absent();
-  if (!op.weights.empty()) {
-    matrix = graph.held(op.weights.front());
-    matrix_gradient = graph.gradient_of_weight(op.weights.front());
-    matrix.layout = matrix_gradient.layout = square;
-  }
+  const Layout out = Layout::dense(batch, hidden);
+  const OperandRef matrix = graph.held(op.weights.front());
   op.forward = {
-      {.kernel = {.kind = kGemmForward, .dtype = dtype, .dims = {batch, hidden, hidden, 1}},
-       .operands = {value(hidden_states, first), matrix, absent(), value(pooled, out), absent()}}};
-  op.backward = {
-      {.kernel = {.kind = kGemmDgrad, .dtype = dtype, .dims = {batch, hidden, hidden, 1}},
-       .operands = {gradient(pooled, out), matrix, gradient(hidden_states, first)}}};
-  op.wgrad = {{.kernel = {.kind = kGemmWgrad, .dtype = dtype, .dims = {hidden, hidden, batch, 1}},
-               .operands = {value(hidden_states, first), gradient(pooled, out), matrix_gradient,
-                            absent()}}};
+      kernel_call(graph, kGemmForward, {batch, hidden, hidden, 1},
+                  {value(hidden_states, first), matrix, absent(), value(pooled, out), absent()})};
+  op.backward = {kernel_call(graph, kGemmDgrad, {batch, hidden, hidden, 1},
+                             {gradient(pooled, out), matrix, gradient(hidden_states, first)})};
+  op.wgrad = {kernel_call(graph, kGemmWgrad, {hidden, hidden, batch, 1},
+                          {value(hidden_states, first), gradient(pooled, out),
+                           graph.gradient_of_weight(op.weights.front()), absent()})};
   graph.add(std::move(op));
 }
 
@@ -193,7 +184,7 @@ TensorId add_before_logits(GraphBuilder& graph, TensorId input) {
   const Model& model = graph.model();
   const TensorId hidden_states =
       model.final_norm ? add_norm(graph, "head.final_norm", input) : input;
-  if (model.pooler || model.nsp_head) add_sentence_head(graph, hidden_states);
+  if (model.pooler) add_sentence_head(graph, hidden_states);
   return model.mlm_head ? add_masked_language_head(graph, hidden_states) : hidden_states;
 }
 

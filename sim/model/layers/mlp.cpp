@@ -35,25 +35,14 @@ TensorId add_one_input_activation(GraphBuilder& graph, const std::string& name, 
 TensorId add_gated_activation(GraphBuilder& graph, const std::string& name, TensorId gate_in,
                               TensorId up, std::int64_t tokens, std::int64_t ffn) {
   const std::int64_t elements = tokens * ffn;
-  const TensorId output = graph.activation(name, elements);
   const Layout all = Layout::dense(tokens, ffn);
   const bool apart = gate_in != up;
   const Layout gate = apart ? all : Layout::columns_of(tokens, 2 * ffn, 0, ffn);
   const Layout factor = apart ? all : Layout::columns_of(tokens, 2 * ffn, ffn, ffn);
-  const std::vector<TensorId> inputs = apart ? std::vector{gate_in, up} : std::vector{up};
   const KernelArguments arguments{.function = function_of(graph.model().activation)};
-  Operator op{
-      .name = name,
-      .inputs = inputs,
-      .outputs = {output},
-      .saved = inputs,
-      .forward = {graph.streaming(KernelKind::kSwigluForward, elements, 0,
-                                  {value(gate_in, gate), value(up, factor), value(output, all)},
-                                  arguments)},
-      .backward = {graph.streaming(KernelKind::kSwigluBackward, elements, 0,
-                                   {value(gate_in, gate), value(up, factor), gradient(output, all),
-                                    gradient(gate_in, gate), gradient(up, factor)},
-                                   arguments)}};
+  Operator op =
+      gate_operator(graph, name, value(gate_in, gate), value(up, factor), arguments.function);
+  const TensorId output = op.outputs.front();
   if (!graph.shape().traits.fused_bias_gelu) {
     const TensorId activated =
         graph.activation(name.substr(0, name.rfind('.')) + ".activated_gate", elements);
@@ -106,22 +95,24 @@ TensorId add_elementwise(GraphBuilder& graph, const std::string& name, TensorId 
   return output;
 }
 
-Operator gate_operator(GraphBuilder& graph, const std::string& name, TensorId input, TensorId gate,
-                       const Layout& at, KernelArguments::Function function) {
-  const Layout all = Layout::dense(at.rows, at.columns);
+Operator gate_operator(GraphBuilder& graph, const std::string& name, const OperandRef& gate,
+                       const OperandRef& input, KernelArguments::Function function) {
+  const Layout all = Layout::dense(gate.layout.rows, gate.layout.columns);
   const TensorId output = graph.activation(name, all.elements());
   const KernelArguments arguments{.function = function};
+  std::vector<TensorId> inputs = {gate.id};
+  if (input.id != gate.id) inputs.push_back(input.id);
   return {.name = name,
-          .inputs = {gate, input},
+          .inputs = inputs,
           .outputs = {output},
-          .saved = {gate, input},
+          .saved = inputs,
           .forward = {graph.streaming(KernelKind::kSwigluForward, all.elements(), 0,
-                                      {value(gate, at), value(input, all), value(output, all)},
-                                      arguments)},
-          .backward = {graph.streaming(KernelKind::kSwigluBackward, all.elements(), 0,
-                                       {value(gate, at), value(input, all), gradient(output, all),
-                                        gradient(gate, at), gradient(input, all)},
-                                       arguments)}};
+                                      {gate, input, value(output, all)}, arguments)},
+          .backward = {
+              graph.streaming(KernelKind::kSwigluBackward, all.elements(), 0,
+                              {gate, input, gradient(output, all), gradient(gate.id, gate.layout),
+                               gradient(input.id, input.layout)},
+                              arguments)}};
 }
 
 TensorId add_activation(GraphBuilder& graph, const std::string& name, TensorId up,

@@ -70,9 +70,14 @@ void add_sequence_copies(GraphBuilder& graph, Operator& op, const Layout& all) {
 
 TensorId add_norm(GraphBuilder& graph, const std::string& name, TensorId input,
                   std::int64_t readers) {
+  return add_norm_of_width(graph, name, input, graph.model().hidden_size, readers);
+}
+
+TensorId add_norm_of_width(GraphBuilder& graph, const std::string& name, TensorId input,
+                           std::int64_t width, std::int64_t readers) {
   return add_norm_of_rows(graph, name, input,
                           {.rows = graph.shape().local_tokens(),
-                           .width = graph.model().hidden_size,
+                           .width = width,
                            .partial = graph.shape().splits_sequence(),
                            .readers = readers});
 }

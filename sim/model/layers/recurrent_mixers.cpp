@@ -218,11 +218,6 @@ class RecurrentMixer {
                       Layout::dense(1, scan_.value_heads * each), initial);
   }
 
-  KernelCall call(KernelKind kind, const KernelDims& dims, std::vector<OperandRef> operands) const {
-    return {.kernel = {.kind = kind, .dtype = shape_.storage(), .dims = dims},
-            .operands = std::move(operands)};
-  }
-
   /// Appends the causal convolution of the queries, keys and values. They are adjacent column
   /// ranges of one tensor, and `first` is the range of the queries.
   TensorId convolve(const Columns& first, bool biased) {
@@ -245,11 +240,11 @@ class RecurrentMixer {
     Vector bias;
     if (biased) bias = add_vector(op, ".bias", {k, k, v}, Layout::dense(1, width), Initial::kZeros);
     const KernelDims dims = to_dims(CausalConvDims{shape_.batch, shape_.seq_len, width, window});
-    op.forward = {call(KernelKind::kCausalConvForward, dims,
-                       {value(input, x), weight.value, bias.value, value(output, y)})};
-    op.backward = {call(KernelKind::kCausalConvBackward, dims,
-                        {value(input, x), weight.value, bias.value, gradient(output, y),
-                         gradient(input, x), weight.gradient, bias.gradient})};
+    op.forward = {kernel_call(graph_, KernelKind::kCausalConvForward, dims,
+                              {value(input, x), weight.value, bias.value, value(output, y)})};
+    op.backward = {kernel_call(graph_, KernelKind::kCausalConvBackward, dims,
+                               {value(input, x), weight.value, bias.value, gradient(output, y),
+                                gradient(input, x), weight.gradient, bias.gradient})};
     graph_.add(std::move(op));
     return output;
   }
@@ -298,10 +293,10 @@ class RecurrentMixer {
     backward.insert(backward.end(), gradients.begin(), gradients.end());
     backward.push_back(value(op.inner.front(), states));
     using enum KernelKind;
-    op.forward = {call(is_mamba() ? kMambaScanForward : kDeltaRuleForward, to_dims(scan_),
-                       std::move(forward))};
-    op.backward = {call(is_mamba() ? kMambaScanBackward : kDeltaRuleBackward, to_dims(scan_),
-                        std::move(backward))};
+    op.forward = {kernel_call(graph_, is_mamba() ? kMambaScanForward : kDeltaRuleForward,
+                              to_dims(scan_), std::move(forward))};
+    op.backward = {kernel_call(graph_, is_mamba() ? kMambaScanBackward : kDeltaRuleBackward,
+                               to_dims(scan_), std::move(backward))};
     if (shape_.traits.torch_delta_rule && !is_mamba() && graph_.run().mixer != Mixer::kKda)
       add_fallback_tensors(op);
     graph_.add(std::move(op));

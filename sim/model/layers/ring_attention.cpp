@@ -148,9 +148,7 @@ class RingCore {
     return {.kind = kind,
             .dtype = graph_.shape().storage(),
             .causal = seen.masked,
-            .dims = {heads_.batch, heads_.query, heads_.key, queries(seen), keys(seen), heads_.dim,
-                     heads_.value_dim == heads_.dim ? 0 : heads_.value_dim, 0,
-                     heads_.document(keys(seen))}};
+            .dims = heads_.attention(queries(seen), keys(seen))};
   }
 
   // ---- forward ----

@@ -29,10 +29,11 @@ class SparseAttention {
   TensorId add(TensorId input) {
     const std::int64_t hidden = graph_.model().hidden_size;
     const TensorId keys = add_keys(input);
-    const TensorId query_latent = norm(
-        "attention.query_norm",
-        down("attention.query_latent", input, latent_.query_rank, Projection::Kind::kQueryDown),
-        latent_.query_rank);
+    const TensorId query_latent =
+        add_norm_of_width(graph_, "attention.query_norm",
+                          add_latent_down(graph_, "attention.query_latent",
+                                          Projection::Kind::kQueryDown, input, latent_.query_rank),
+                          latent_.query_rank);
     SparseCore core{.keys = keys,
                     .key_width = key_width_,
                     .value_width = latent_.key_value_rank,
@@ -53,22 +54,6 @@ class SparseAttention {
   }
 
  private:
-  TensorId down(const std::string& name, TensorId input, std::int64_t width,
-                Projection::Kind kind) {
-    return graph_.linear({.name = name,
-                          .input = input,
-                          .rows = shape_.local_tokens(),
-                          .inputs = graph_.model().hidden_size,
-                          .outputs = width,
-                          .bias = graph_.model().qkv_bias,
-                          .submodule = Submodule::kQkvProjection,
-                          .projection = kind});
-  }
-  TensorId norm(const std::string& name, TensorId input, std::int64_t width) {
-    return add_norm_of_rows(
-        graph_, name, input,
-        {.rows = shape_.local_tokens(), .width = width, .partial = shape_.splits_sequence()});
-  }
   TensorId rotate(const std::string& name, TensorId input, std::int64_t width, std::int64_t heads) {
     const std::int64_t side = latent_.rotary_head_dim;
     return add_rotary(graph_, name + ".rotary", input,
@@ -88,15 +73,15 @@ class SparseAttention {
   /// Appends the keys. Each is the normalized latent vector, followed by the RoPE elements.
   TensorId add_keys(TensorId input) {
     const std::int64_t rows = shape_.local_tokens(), rank = latent_.key_value_rank;
-    const TensorId both =
-        down("attention.latent", input, key_width_, Projection::Kind::kKeyValueDown);
+    const TensorId both = add_latent_down(graph_, "attention.latent",
+                                          Projection::Kind::kKeyValueDown, input, key_width_);
     const Layout content = Layout::columns_of(rows, key_width_, 0, rank),
                  dense = Layout::dense(rows, rank);
     const Layout rotary = Layout::columns_of(rows, key_width_, rank, latent_.rotary_head_dim);
-    const TensorId normal =
-        norm("attention.latent_norm",
-             add_pieces(graph_, "attention.latent.content", rows * rank, {{both, content, dense}}),
-             rank);
+    const TensorId normal = add_norm_of_width(
+        graph_, "attention.latent_norm",
+        add_pieces(graph_, "attention.latent.content", rows * rank, {{both, content, dense}}),
+        rank);
     return all_keys("attention.keys",
                     add_pieces(graph_, "attention.keys", rows * key_width_,
                                {{normal, dense, content}, {both, rotary, rotary}}),
@@ -128,7 +113,8 @@ class SparseAttention {
     const TensorId keys = index_projection("attention.index.key", input,
                                            with_layer_norm.hidden_size, indexer_.head_dim);
     return all_keys("attention.index.key",
-                    norm("attention.index.key_norm", keys, indexer_.head_dim), indexer_.head_dim);
+                    add_norm_of_width(graph_, "attention.index.key_norm", keys, indexer_.head_dim),
+                    indexer_.head_dim);
   }
 
   /// Appends the query projection and RoPE. Then applies the key up-projection to the queries
