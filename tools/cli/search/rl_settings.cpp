@@ -19,9 +19,7 @@ Workload rl_workload(const SearchArguments& arguments, const ScenarioArguments& 
   Workload workload = scenario.workload(library, arguments.max_gpus());
   if (!arguments.gpus.empty())
     workload = workload.with({"num_gpus=" + std::to_string(arguments.max_gpus())});
-  if (scenario.tokens())
-    workload = workload.with({"run.tokens=" + number_text(*scenario.tokens(), 17)});
-  return workload;
+  return with_tokens(workload, scenario.tokens());
 }
 
 /// Tries --lora, --qlora and QLoRA with Unsloth in turn. Returns the flags of the first variant
