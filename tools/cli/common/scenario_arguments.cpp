@@ -386,7 +386,8 @@ VariedNetwork ScenarioArguments::changes_of_cluster(const Library& library,
   VariedNetwork cluster = cluster_.changes_of(
       topology, num_gpus > 1 ? num_gpus : stated_gpus(library), question_.sets, library);
   if (cluster_.nodes == 0) return cluster;
-  if (sets("num_gpus")) throw Error(ErrorKind::kUsage, "give --nodes or --gpus, not both");
+  if (value_set(changes_of_flags(), "num_gpus"))
+    throw Error(ErrorKind::kUsage, "give --nodes or --gpus, not both");
   cluster.changes.push_back("num_gpus=" + std::to_string(gpus_of_nodes(library)));
   return cluster;
 }
