@@ -138,6 +138,12 @@ int search_command(SearchArguments& arguments, const Options& options) {
   }
   const SearchMode& mode = mode_of(arguments, library);
   check_flags(mode.flags, options);
+  // Beside other clusters, --topology only says where a run was measured or what --nodes counts.
+  if ((!arguments.topologies.empty() || !arguments.offers.empty()) &&
+      !arguments.scenario.has_measured() && arguments.scenario.cluster().given_flag().empty()) {
+    warn_of_flags("--topology", "a comparison of --topologies or --offers", options);
+    arguments.scenario.take_flag("--topology");
+  }
   return mode.run(arguments, library);
 }
 
