@@ -4,6 +4,8 @@ import os
 import pathlib
 import random
 import re
+import shlex
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -210,6 +212,49 @@ class Warnings(unittest.TestCase):
                 stepcast.predict(q.folder / "job.json", measured=[runs])
             self.assertIs(caught[0].category, stepcast.StepcastWarning)
             self.assertIn("broken.json", str(caught[0].message))
+
+
+class FollowUps(unittest.TestCase):
+    JOB = "--model 125m --topology h100 --nodes 2"
+
+    def setUp(self) -> None:
+        self.folder = tempfile.mkdtemp()
+        self.addCleanup(shutil.rmtree, self.folder)
+
+    def stepcast(self, command: str) -> subprocess.CompletedProcess[str]:
+        done = subprocess.run([PROGRAM, *shlex.split(command)], cwd=self.folder, capture_output=True, text=True)
+        self.assertEqual(done.returncode, 0, done.stderr)
+        return done
+
+    def both_answers(self, command: str) -> tuple[str, str]:
+        """Returns the answer of `command`, and that of the prediction which it suggests."""
+        first = self.stepcast(command).stdout.replace("\\\n", "")
+        suggested, = re.findall(r"^(?:Predict|Confirm) it[^:]*:\s+stepcast (.*)", first, re.M)
+        return first, self.stepcast(suggested).stdout
+
+    def test_give_the_chosen_step_time(self) -> None:
+        # The design's file has the name of another shipped cluster.
+        for command in (f"tune {self.JOB} --vary gpus=8,32", f"search {self.JOB} --design-network -o a100"):
+            first, second = self.both_answers(command)
+            self.assertEqual(seconds(second), seconds(first), command)
+
+    def test_do_not_take_a_run_for_one_of_the_changed_job(self) -> None:
+        self.stepcast(f"predict {self.JOB} --mbs 1 -o job.json")
+        for command in ("tune job.json --vary mbs=2,4", "search job.json --design-network -o net.json"):
+            _, second = self.both_answers(command + " --measured 0.2s")
+            self.assertNotIn("predicted", second.splitlines()[0], command)
+
+    def test_compared_clusters_replace_the_topology(self) -> None:
+        # A V100 has no bf16, so it would make the job's default precision fp16.
+        search = "search --model 125m --topologies h100,h200 --gpus 8 --tokens 1B"
+        both = self.stepcast(search + " --topology v100")
+        self.assertIn("--topology has no effect", both.stderr)
+        self.assertEqual(both.stdout.splitlines()[:6], self.stepcast(search).stdout.splitlines()[:6])
+
+    def test_tokens_replace_the_steps_of_an_rl_search(self) -> None:
+        self.stepcast("predict --rl --model qwen2.5-0.5b --topology h100 --prompts 32 --rl-steps 10 -o rl.json")
+        # The 10 steps of 32 prompts would be 320 samples.
+        self.assertNotIn("320 samples", self.stepcast("search rl.json --tokens 1B").stdout)
 
 
 if __name__ == "__main__":

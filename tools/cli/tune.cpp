@@ -40,7 +40,8 @@ void add_next_step(Document& document, const Tuning& tuning, const Workload& wor
   Changes changes = tuning.predictions[chosen].changes;
   if (job.name().empty()) changes = job.settings_for(workload.with(changes).scenario(), changes);
   for (const std::string& change : changes) words.push_back("--set " + pasteable(change));
-  add_next_command(document, "Predict it", std::move(words), "--verbose");
+  const std::string label = "Predict it" + drop_runs_of_job(words, workload.source());
+  add_next_command(document, label, std::move(words), "--verbose");
 }
 
 /// Returns whether plan.dp must be derived again. As with --set, that is so if a field changes the

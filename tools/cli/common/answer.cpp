@@ -5,6 +5,7 @@
 #include <functional>
 
 #include "sim/apps/interop/exporters/job_script.h"
+#include "sim/apps/judge/verdict/measured_run.h"
 #include "sim/base/document/screen.h"
 #include "tools/cli/common/scenario_arguments.h"
 
@@ -89,6 +90,16 @@ std::string answer_text(const Document& document, std::size_t used_lines) {
   constexpr std::size_t kMaxUsedLines = 8;
   if (document.shows(Detail::kVerbose)) return to_text(document);
   return to_screen(document, kScreenLines - std::min(used_lines, kMaxUsedLines));
+}
+
+std::string drop_runs_of_job(std::vector<std::string>& words, const ScenarioSource& job) {
+  const auto names_no_job = [&](const MeasuredRun& run) {
+    return run.is_of_job && !run.is_imported && run.name != job.scenario &&
+           !run.name.substr(0, run.name.find('+')).ends_with(".json");
+  };
+  if (!job.measured || std::ranges::none_of(job.measured->runs, names_no_job)) return "";
+  const auto is_run = [](const std::string& word) { return word.starts_with("--measured"); };
+  return std::erase_if(words, is_run) > 0 ? ", without your runs" : "";
 }
 
 }  // namespace stepcast::cli

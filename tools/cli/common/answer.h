@@ -8,6 +8,7 @@
 
 #include "sim/base/document/document.h"
 #include "sim/question/notes.h"
+#include "sim/question/question.h"
 #include "tools/cli/common/options.h"
 
 namespace stepcast::cli {
@@ -38,5 +39,9 @@ void add_next_command(Document& document, std::string label, std::vector<std::st
 /// count `used_lines`.
 std::string answer_text(const Document& document, const Notes& notes);
 std::string answer_text(const Document& document, std::size_t used_lines);
+
+/// Removes --measured from `words`, a command for a variant of `job`, if a typed value or a log
+/// would count as a run of that variant. Returns the words to add to the command's label, or "".
+std::string drop_runs_of_job(std::vector<std::string>& words, const ScenarioSource& job);
 
 }  // namespace stepcast::cli

@@ -11,6 +11,7 @@
 #include "sim/base/plain_text.h"
 #include "sim/base/words.h"
 #include "sim/question/measurements.h"
+#include "sim/scenario/resolve.h"
 #include "tools/cli/commands.h"
 #include "tools/cli/common/answer.h"
 #include "tools/cli/common/memory_fit.h"
@@ -115,7 +116,7 @@ DesignQuestion design_question(const SearchArguments& arguments,
 /// the saved topology file.
 std::vector<std::string> predict_command(const SearchArguments& arguments,
                                          const std::vector<std::string>& names, std::size_t job,
-                                         const JobStep& step) {
+                                         const JobStep& step, const std::string& topology) {
   std::vector<std::string> words = job_command("predict", *arguments.declared, false);
   // Drop the arguments that change the cluster, since the saved topology includes their effect.
   std::erase_if(words, [&](const std::string& word) {
@@ -125,7 +126,7 @@ std::vector<std::string> predict_command(const SearchArguments& arguments,
            std::ranges::count(names, word, pasteable) > 0;
   });
   if (!names[job].empty()) words.insert(words.begin() + 1, pasteable(names[job]));
-  words.push_back("--topology " + pasteable(arguments.output));
+  words.push_back("--topology " + topology);
   words.push_back("--gpus " + std::to_string(step.scenario->num_gpus));
   for (const std::string& setting : step.settings)
     if (!setting.starts_with("num_gpus=")) words.push_back("--set " + pasteable(setting));
@@ -142,25 +143,31 @@ std::string further_flags(const FabricComparison& shown) {
 }
 
 void print_design(const SearchArguments& arguments, const std::vector<std::string>& names,
-                  const DesignResult& result, std::size_t row, const Notes& notes) {
+                  const DesignResult& result, std::size_t row,
+                  const std::vector<Workload>& workloads) {
   Document document = design_document(result, arguments.detail());
   const std::string name = "row " + std::to_string(row + 1);
   const bool is_saved = !arguments.output.empty() && arguments.output != "-";
   if (is_saved) {
+    // A bare name would select a shipped topology.
+    const std::string file = pasteable((is_path(arguments.output) ? "" : "./") + arguments.output);
     document.gap();
-    document.command("Saved " + name + ". List its parts",
-                     {"stepcast topology", pasteable(arguments.output)});
+    document.command("Saved " + name + ". List its parts", {"stepcast topology", file});
     const std::vector<JobStep>& steps = result.designs[result.shown.ranking[row]].steps;
-    for (std::size_t job = 0; job < steps.size(); ++job)
-      document.command(steps.size() == 1 ? "Confirm it" : "Confirm job " + std::to_string(job + 1),
-                       predict_command(arguments, names, job, steps[job]));
+    for (std::size_t job = 0; job < steps.size(); ++job) {
+      std::vector<std::string> words = predict_command(arguments, names, job, steps[job], file);
+      const std::string label =
+          (steps.size() == 1 ? "Confirm it" : "Confirm job " + std::to_string(job + 1)) +
+          drop_runs_of_job(words, workloads[job].source());
+      document.command(label, std::move(words));
+    }
   } else {
     std::vector<std::string> words = typed_command("search", *arguments.declared, {kOutputGroup});
     if (row > 0) words.push_back("--row " + std::to_string(row + 1));
     words.push_back("-o " + unused_file_name("network", ".json"));
     add_next_command(document, "Save " + name, std::move(words), further_flags(result.shown));
   }
-  print(answer_text(document, notes));
+  print(answer_text(document, workloads.front().source().notes));
 }
 
 }  // namespace
@@ -185,7 +192,7 @@ int search_design(const SearchArguments& arguments, const Library& library) {
   if (arguments.json)
     print(design_json(result, warnings));
   else
-    print_design(arguments, names, result, row, workloads.front().source().notes);
+    print_design(arguments, names, result, row, workloads);
   if (!arguments.csv.empty()) write_output(arguments.csv, fabric_csv(result.simulated));
   if (!arguments.page.empty()) {
     const Activity activity("simulating the levels for the page");
