@@ -251,6 +251,10 @@ class FollowUps(unittest.TestCase):
         self.assertIn("--topology has no effect", both.stderr)
         self.assertEqual(both.stdout.splitlines()[:6], self.stepcast(search).stdout.splitlines()[:6])
 
+    def test_why_keeps_the_fixed_fields(self) -> None:
+        answer = self.stepcast(f"search {self.JOB} --tp 2 --why 'pp 2'").stdout
+        self.assertRegex(after("pp 2:", answer), r"TP 2,\s+PP\s+2")
+
     def test_tokens_replace_the_steps_of_an_rl_search(self) -> None:
         self.stepcast("predict --rl --model qwen2.5-0.5b --topology h100 --prompts 32 --rl-steps 10 -o rl.json")
         # The 10 steps of 32 prompts would be 320 samples.

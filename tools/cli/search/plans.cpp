@@ -123,8 +123,11 @@ std::optional<FittingRun> fitting_plan(const SearchArguments& arguments,
 /// restrictions.
 std::string answer_why(const std::string& pattern, const std::vector<OpenScenario>& questions,
                        SearchOptions options, const SearchResult& result) {
-  options.pattern = read_plan_pattern(pattern);
-  options.techniques.add(options.pattern.values);
+  // The fields that the search has fixed stay fixed, unless the pattern names them.
+  const PlanPattern asked = read_plan_pattern(pattern);
+  options.pattern.values = asked.applied_to(options.pattern.values);
+  for (const FieldRow<Plan>* const field : asked.fields) options.pattern.pin(field->spec.key);
+  options.techniques.add(asked.values);
   options.top = 1;
   options.within = 0;
   try {
