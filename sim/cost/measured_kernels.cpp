@@ -141,7 +141,9 @@ bool is_training_time(const MeasuredKernel& point) {
 void MeasuredKernels::set(const MeasuredKernel& point) {
   MeasuredKernel added = point;
   added.kernel = plain(point.kernel);
-  const auto at = std::ranges::lower_bound(points_, added.kernel, before, &MeasuredKernel::kernel);
+  const auto at = std::lower_bound(
+      points_.begin(), points_.end(), added.kernel,
+      [](const MeasuredKernel& a, const Kernel& b) { return before(a.kernel, b); });
   if (at != points_.end() && at->kernel == added.kernel)
     *at = added;
   else
@@ -150,7 +152,9 @@ void MeasuredKernels::set(const MeasuredKernel& point) {
 
 const MeasuredKernel* MeasuredKernels::find(const Kernel& kernel) const {
   const Kernel key = plain(kernel);
-  const auto at = std::ranges::lower_bound(points_, key, before, &MeasuredKernel::kernel);
+  const auto at = std::lower_bound(
+      points_.begin(), points_.end(), key,
+      [](const MeasuredKernel& a, const Kernel& b) { return before(a.kernel, b); });
   return at != points_.end() && at->kernel == key ? &*at : nullptr;
 }
 
