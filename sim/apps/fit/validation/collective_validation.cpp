@@ -8,26 +8,12 @@
 namespace stepcast {
 namespace {
 
-/// Profiles that several rows share.
-class Profiles {
- public:
-  explicit Profiles(const Library& library) : library_(library) {}
-  const NetworkProfile& of(const CollectiveSystem& system) {
-    const auto key = std::pair(system.network_profile, system.topology.device.generation);
-    if (const auto found = profiles_.find(key); found != profiles_.end()) return found->second;
-    return profiles_
-        .emplace(key, for_generation(load_network_profile(key.first, library_), key.second))
-        .first->second;
-  }
-
- private:
-  const Library& library_;
-  std::map<std::pair<std::string, std::string>, NetworkProfile> profiles_;
-};
+/// The network profiles that rows share, by the name of their system.
+using SystemProfiles = std::map<std::string, NetworkProfile>;
 
 RowAnswer answer_row(const CsvTable& table, const CsvRecord& record,
                      const std::map<std::string, CollectiveSystem>& systems,
-                     CollectiveBenches& benches, Profiles& profiles) {
+                     CollectiveBenches& benches, SystemProfiles& profiles, const Library& library) {
   const CsvCells cells(table, record);
   RowAnswer answer;
   answer.id = cells.text("id");
@@ -47,7 +33,11 @@ RowAnswer answer_row(const CsvTable& table, const CsvRecord& record,
   answer.labels.emplace_back("network", system->second.network_profile);
   answer.measured_s = row.time_us * 1e-6;
   try {
-    const NetworkProfile& profile = profiles.of(system->second);
+    if (!profiles.contains(system->first))
+      profiles[system->first] =
+          for_generation(load_network_profile(system->second.network_profile, library),
+                         system->second.topology.device.generation);
+    const NetworkProfile& profile = profiles.at(system->first);
     const FlowPlan plan =
         benches.bench(system->second, row).plan(profile, Bytes(row.size), row.settings);
     answer.predicted_s = plan.uncontended.value();
@@ -69,10 +59,10 @@ std::vector<RowAnswer> answer_collectives(const CsvTable& table, const Library& 
   if (std::filesystem::exists(beside))
     systems = read_collective_systems(read_csv_file(beside.string()));
   CollectiveBenches benches;
-  Profiles profiles(library);
+  SystemProfiles profiles;
   std::vector<RowAnswer> answers;
   for (const CsvRecord& record : table.records)
-    answers.push_back(answer_row(table, record, systems, benches, profiles));
+    answers.push_back(answer_row(table, record, systems, benches, profiles, library));
   return answers;
 }
 

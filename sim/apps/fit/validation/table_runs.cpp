@@ -8,13 +8,20 @@
 namespace stepcast {
 namespace {
 
-RowAnswer answer_frame(const StepRow& row) {
+/// Returns the id and the labels of a StepRow or a ThroughputRow.
+template <typename TableRow>
+RowAnswer labeled_answer(const TableRow& row) {
   RowAnswer answer;
   answer.id = row.id;
   answer.labels = {{"framework", row.framework}, {"kind", row.kind},
                    {"cluster", row.cluster},     {"quality", row.quality},
                    {"source", row.source},       {"model", row.model},
                    {"precision", row.precision}, {"n_gpus", std::to_string(row.num_gpus)}};
+  return answer;
+}
+
+RowAnswer answer_frame(const StepRow& row) {
+  RowAnswer answer = labeled_answer(row);
   answer.ranking_group = choice_of(row);
   // The publishers of these single-node sweeps timed each combination of sizes (a "cell") only
   // once, and computed the rows from that timing with a formula for the pipeline schedule. Rows of
@@ -57,12 +64,7 @@ RowAnswer finetune_frame(const FinetuneRow& row) {
 }
 
 RowAnswer throughput_frame(const ThroughputRow& row) {
-  RowAnswer answer;
-  answer.id = row.id;
-  answer.labels = {{"framework", row.framework}, {"kind", row.kind},
-                   {"cluster", row.cluster},     {"quality", row.quality},
-                   {"source", row.source},       {"model", row.model},
-                   {"precision", row.precision}, {"n_gpus", std::to_string(row.num_gpus)}};
+  RowAnswer answer = labeled_answer(row);
   answer.scaling_group = scaling_group_of(row);
   answer.num_gpus = row.num_gpus;
   return answer;

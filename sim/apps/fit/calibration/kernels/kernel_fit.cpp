@@ -24,31 +24,17 @@ std::vector<double> predict_times(const Device& device, const DeviceProfile& pro
   return times;
 }
 
-/// Kernels as rows of a fit.
-class KernelRows : public RowModel {
- public:
-  KernelRows(const Device& device, const std::vector<TimedKernel>& timed,
-             const ApplyParameters& apply)
-      : device_(device), timed_(timed), apply_(apply) {}
+struct PointwiseRows : RowModel {
+  PredictTimes times_at;
+  std::size_t rows = 0;
 
-  std::size_t num_rows() const override { return timed_.size(); }
-
+  std::size_t num_rows() const override { return rows; }
   std::vector<std::vector<double>> predict(
       const std::vector<std::vector<double>>& points) override {
-    std::vector<std::vector<double>> predicted;
-    for (const std::vector<double>& point : points) {
-      DeviceProfile profile;
-      profile.device = device_.name;
-      apply_(profile, point);
-      predicted.push_back(predict_times(device_, profile, timed_));
-    }
-    return predicted;
+    std::vector<std::vector<double>> times;
+    for (const std::vector<double>& point : points) times.push_back(times_at(point));
+    return times;
   }
-
- private:
-  const Device& device_;
-  const std::vector<TimedKernel>& timed_;
-  const ApplyParameters& apply_;
 };
 
 }  // namespace
@@ -76,14 +62,26 @@ std::uint32_t shape_hash(const Kernel& kernel) {
   return hash;
 }
 
+std::vector<double> fit_pointwise(const std::vector<Prior>& priors, const FitData& data,
+                                  const PredictTimes& times_at) {
+  PointwiseRows model;
+  model.times_at = times_at;
+  model.rows = data.measured.size();
+  return fit_logs(model, priors, data).at.values;
+}
+
 std::vector<double> fit_kernels(const Device& device, const std::vector<TimedKernel>& timed,
                                 std::vector<Prior> priors, const ApplyParameters& apply,
                                 const std::vector<Prior>& known) {
   for (const Prior& prior : known) std::ranges::replace(priors, prior.name, prior, &Prior::name);
   FitData data;
   for (const TimedKernel& one : timed) data.measured.push_back(one.time.value());
-  KernelRows rows(device, timed, apply);
-  return fit_logs(rows, priors, data).at.values;
+  return fit_pointwise(priors, data, [&](const std::vector<double>& point) {
+    DeviceProfile profile;
+    profile.device = device.name;
+    apply(profile, point);
+    return predict_times(device, profile, timed);
+  });
 }
 
 std::vector<double> errors_of(const Device& device, const DeviceProfile& profile,

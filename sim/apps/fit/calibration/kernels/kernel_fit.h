@@ -30,6 +30,12 @@ struct TimedKernel {
 /// Returns a hash of the kernel's kind, dtype and dimensions that is the same on every machine.
 std::uint32_t shape_hash(const Kernel& kernel);
 
+/// Returns the seconds of each row for parameter values in the order of the fit's priors.
+using PredictTimes = std::function<std::vector<double>(const std::vector<double>&)>;
+/// Returns the values that fit_logs() finds for a model that predicts one point at a time.
+std::vector<double> fit_pointwise(const std::vector<Prior>& priors, const FitData& data,
+                                  const PredictTimes& times_at);
+
 /// A callback that writes parameter values into a device profile. The values are in the same order
 /// as the fit's priors.
 using ApplyParameters = std::function<void(DeviceProfile&, const std::vector<double>&)>;

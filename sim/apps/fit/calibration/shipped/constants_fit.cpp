@@ -5,7 +5,7 @@
 #include <filesystem>
 #include <map>
 
-#include "sim/apps/fit/calibration/log_fit.h"
+#include "sim/apps/fit/calibration/kernels/kernel_fit.h"
 #include "sim/apps/fit/validation/scenario_folder.h"
 #include "sim/apps/fit/validation/table_runs.h"
 #include "sim/apps/fit/validation/validate.h"
@@ -144,22 +144,15 @@ std::vector<SourcedRun> timed_runs(const std::string& input, const Library& libr
   return runs;
 }
 
-/// Approximates the runs' step times near the point `around`, taking ln(step time) to be linear in
-/// ln(constant) for each constant.
-class LinearSteps : public RowModel {
- public:
-  FitPoint around;
-
-  std::size_t num_rows() const override { return around.predicted.size(); }
-  std::vector<Values> predict(const std::vector<Values>& points) override {
-    std::vector<Values> times(points.size(), around.predicted);
-    for (std::size_t p = 0; p < points.size(); ++p)
-      for (std::size_t i = 0; i < num_rows(); ++i)
-        for (std::size_t j = 0; j < around.values.size(); ++j)
-          times[p][i] *= std::pow(points[p][j] / around.values[j], around.jacobian[i][j]);
-    return times;
-  }
-};
+/// Approximates the runs' step times at `values` near the point `around`, taking ln(step time) to
+/// be linear in ln(constant) for each constant.
+Values linearized_steps(const FitPoint& around, const Values& values) {
+  Values times = around.predicted;
+  for (std::size_t i = 0; i < times.size(); ++i)
+    for (std::size_t j = 0; j < values.size(); ++j)
+      times[i] *= std::pow(values[j] / around.values[j], around.jacobian[i][j]);
+  return times;
+}
 
 class ConstantsFit {
  public:
@@ -170,7 +163,7 @@ class ConstantsFit {
         trial_(edit),
         edited_(library) {
     for (const SharedConstant& constant : constants_)
-      model_.around.values.push_back(positive_figure(edit.at(constant.places.front())));
+      around_.values.push_back(positive_figure(edit.at(constant.places.front())));
     edited_.further.insert(edited_.further.begin(), library.root);
     edited_.root = folder_.path();
   }
@@ -178,7 +171,7 @@ class ConstantsFit {
   void fit(std::vector<SourcedRun> runs) {
     runs_ = std::move(runs);
     for (int step = 0; step < options_.steps; ++step) {
-      if (step > 0) model_.around.values = best_without("");
+      if (step > 0) around_.values = best_without("");
       linearize();
     }
   }
@@ -211,7 +204,7 @@ class ConstantsFit {
 
  private:
   bool affects_a_run(std::size_t constant) const {
-    return std::ranges::any_of(model_.around.jacobian,
+    return std::ranges::any_of(around_.jacobian,
                                [&](const Values& slopes) { return slopes[constant] != 0; });
   }
 
@@ -236,7 +229,7 @@ class ConstantsFit {
   }
 
   void linearize() {
-    FitPoint& point = model_.around;
+    FitPoint& point = around_;
     point.predicted.clear();
     measured_.clear();
     for (const RowAnswer& answer : predict_at(point.values, runs_, "predicting")) {
@@ -268,11 +261,12 @@ class ConstantsFit {
     std::vector<Prior> priors;
     for (const SharedConstant& constant : constants_) {
       Prior& prior = priors.emplace_back(constant.prior);
-      const double now = model_.around.values[priors.size() - 1];
+      const double now = around_.values[priors.size() - 1];
       prior.lower = std::min(prior.centre, now / std::exp(kLongestStep));
       prior.upper = std::max(prior.centre, now * std::exp(kLongestStep));
     }
-    return fit_logs(model_, priors, data).at.values;
+    return fit_pointwise(priors, data,
+                         [&](const Values& at) { return linearized_steps(around_, at); });
   }
 
   const ConstantsOptions& options_;
@@ -284,7 +278,7 @@ class ConstantsFit {
   Library edited_;
   std::vector<SourcedRun> runs_;
   Values measured_;
-  LinearSteps model_;
+  FitPoint around_;
 };
 
 }  // namespace

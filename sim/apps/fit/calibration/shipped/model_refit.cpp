@@ -20,56 +20,39 @@ const std::vector<Prior> kGpuConvolution = {{"dgrad / forward", 0.8, 0.2, 0.2, 1
                                             {"winograd_gain", 1.8, 0.3, 1, 4},
                                             {"overhead", 5e-6, 0.7, 0.5e-6, 60e-6}};
 
-/// Predicts timings of recurrent scans or sparse attention from the three parameters of a
-/// MixerModel: overhead, throughput and time per sequential step.
-struct MixerRows : RowModel {
-  Device device;
-  std::vector<TimedKernel> timed;
-  MixerModel model;
-
-  std::size_t num_rows() const override { return timed.size(); }
-  std::vector<std::vector<double>> predict(
-      const std::vector<std::vector<double>>& points) override {
-    std::vector<std::vector<double>> times;
-    for (const std::vector<double>& x : points) {
-      model.overhead = Seconds(x[0]), model.rate = x[1], model.step_time = Seconds(x[2]);
-      times.emplace_back();
-      for (const TimedKernel& one : timed)
-        times.back().push_back(mixer_time(one.kernel, device, model).value());
-    }
-    return times;
-  }
-};
-
+/// Fits the three parameters of a MixerModel to timings of recurrent scans or sparse attention:
+/// overhead, throughput and time per sequential step.
 RefittedModel refit_mixer(const Device& device, const std::vector<TimedKernel>& timed,
                           const JsonValue& old) {
-  MixerRows rows;
-  rows.device = device;
-  rows.timed = timed;
-  if (const auto tile = old.member("head_tile"))
-    rows.model.head_tile = tile->as_integer().value_or(1);
+  const auto times_of = [device, old](const std::vector<TimedKernel>& kernels,
+                                      const std::vector<double>& x) {
+    MixerModel model;
+    if (const auto tile = old.member("head_tile")) model.head_tile = tile->as_integer().value_or(1);
+    model.overhead = Seconds(x[0]), model.rate = x[1], model.step_time = Seconds(x[2]);
+    std::vector<double> times;
+    for (const TimedKernel& one : kernels)
+      times.push_back(mixer_time(one.kernel, device, model).value());
+    return times;
+  };
+  const auto times_at = [&](const std::vector<double>& x) { return times_of(timed, x); };
   FitData data;
   for (const TimedKernel& one : timed) data.measured.push_back(one.time.value());
   // Start from the throughput that reproduces the longest measured time when the overhead and the
   // time per step are zero.
   const auto longest = std::ranges::max_element(data.measured);
   const double rate =
-      rows.predict({{0, 1, 0}})[0][static_cast<std::size_t>(longest - data.measured.begin())] /
-      *longest;
-  const std::vector<double> x = fit_logs(rows,
-                                         {{"overhead", 10e-6, 2, 1e-8, 1e-3},
-                                          {"rate", rate, 1, rate / 10, rate * 10},
-                                          {"step_time", 5e-9, 2, 1e-11, 1e-6}},
-                                         data)
-                                    .at.values;
-  const bool has_steps = rows.predict({{0, rate, 1}}) != rows.predict({{0, rate, 0}});
+      times_at({0, 1, 0})[static_cast<std::size_t>(longest - data.measured.begin())] / *longest;
+  const std::vector<double> x = fit_pointwise({{"overhead", 10e-6, 2, 1e-8, 1e-3},
+                                               {"rate", rate, 1, rate / 10, rate * 10},
+                                               {"step_time", 5e-9, 2, 1e-11, 1e-6}},
+                                              data, times_at);
+  const bool has_steps = times_at({0, rate, 1}) != times_at({0, rate, 0});
   return {parse_json(printed(R"({"overhead": "%f us", "rate": %f, "step_time": "%f ns"})",
                              x[0] * 1e6, x[1] / 1e12, has_steps ? x[2] * 1e9 : 0),
                      "fit")
               .root(),
-          [rows, x](const std::vector<TimedKernel>& others) mutable {
-            rows.timed = others;
-            std::vector<double> errors = rows.predict({x})[0];
+          [times_of, x](const std::vector<TimedKernel>& others) {
+            std::vector<double> errors = times_of(others, x);
             for (std::size_t i = 0; i < errors.size(); ++i)
               errors[i] = errors[i] / others[i].time.value() - 1;
             return errors;

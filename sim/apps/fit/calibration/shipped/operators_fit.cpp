@@ -6,7 +6,7 @@
 #include <map>
 #include <set>
 
-#include "sim/apps/fit/calibration/log_fit.h"
+#include "sim/apps/fit/calibration/kernels/kernel_fit.h"
 #include "sim/apps/fit/validation/tables/operator_rows.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
@@ -99,32 +99,6 @@ CudaKernelModel cuda_model_at(const std::vector<double>& point) {
   return model;
 }
 
-/// Predicts the times of the operators that use one kernel class as a function of that class's
-/// parameters, with all other classes held fixed.
-class OneCudaClass : public RowModel {
- public:
-  OneCudaClass(const std::vector<const OperatorTerms*>& rows, const CudaModels& models,
-               std::size_t index)
-      : rows_(rows), models_(models), index_(index) {}
-
-  std::size_t num_rows() const override { return rows_.size(); }
-  std::vector<std::vector<double>> predict(
-      const std::vector<std::vector<double>>& points) override {
-    std::vector<std::vector<double>> times;
-    for (const std::vector<double>& point : points) {
-      models_[index_] = cuda_model_at(point);
-      times.emplace_back();
-      for (const OperatorTerms* row : rows_) times.back().push_back(row->seconds(models_));
-    }
-    return times;
-  }
-
- private:
-  const std::vector<const OperatorTerms*>& rows_;
-  CudaModels models_;
-  std::size_t index_;
-};
-
 /// Returns the measured times and their weights in the fit. Rows from the same source have
 /// correlated errors, so their total weight is capped. Rows from a profiler trace are weighted by
 /// their share of the trace's time.
@@ -163,9 +137,14 @@ CudaModels fitted_cuda_models(const std::vector<OperatorTerms>& all, const std::
   for (int round = 0; round < kRounds; ++round)
     for (std::size_t index = models.size(); index-- > 0;) {
       if (rows[index].empty()) continue;
-      OneCudaClass one(rows[index], models, index);
+      const auto times_at = [&](const std::vector<double>& point) {
+        models[index] = cuda_model_at(point);
+        std::vector<double> times;
+        for (const OperatorTerms* row : rows[index]) times.push_back(row->seconds(models));
+        return times;
+      };
       models[index] =
-          cuda_model_at(fit_logs(one, cuda_priors(index), weighted_times(rows[index])).at.values);
+          cuda_model_at(fit_pointwise(cuda_priors(index), weighted_times(rows[index]), times_at));
     }
   return models;
 }
