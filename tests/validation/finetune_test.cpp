@@ -100,6 +100,20 @@ TEST(FinetuneTable, UnknownValuesAreNotGuessed) {
         << cells;
 }
 
+TEST(FinetuneTable, ACellThatCannotTakeEffectIsRefused) {
+  const auto is_skipped = [](const std::string& columns, const std::string& cells) {
+    return std::holds_alternative<SkipReason>(finetune_outcome(
+        "method,framework,gpu,n_gpus," + columns, "full,transformers,H100,2," + cells));
+  };
+  EXPECT_TRUE(is_skipped("lora_rank", "8"));
+  EXPECT_TRUE(is_skipped("base_quantization", "nf4"));
+  EXPECT_TRUE(is_skipped("optimizer_state", "8-bit"));
+  EXPECT_TRUE(is_skipped("sharding", "fsdp_shard_grad_op"));
+  // 2 GPUs x microbatches of 2 x 4 microbatches = 16 samples.
+  EXPECT_FALSE(is_skipped("accumulation,global_batch_size", "4,16"));
+  EXPECT_TRUE(is_skipped("accumulation,global_batch_size", "4,4"));
+}
+
 TEST(FinetuneTable, OtherSpellingsDescribeTheSameRun) {
   const auto json = [](const std::string& cells) {
     return std::get<RowScenario>(

@@ -47,6 +47,10 @@ TEST(KernelRows, TransposedGemmIsAWeightGradient) {
   EXPECT_EQ(forward.kernels[0].dims[2], 256);
   EXPECT_EQ(read(gemm_kernels, header + "bf16,64,128,256,1,NT\n").kernels[0].kind,
             KernelKind::kGemmWgrad);
+  EXPECT_EQ(read(gemm_kernels, header + "bf16,64,128,256,1,nt\n").kernels.at(0).kind,
+            KernelKind::kGemmWgrad);
+  EXPECT_NE(read(gemm_kernels, header + "bf16,64,128,256,1,wgrad\n").skipped, "");
+  EXPECT_NE(read(gemm_kernels, header + "bf16,64,128,256,-4,TN\n").skipped, "");
   EXPECT_NE(read(gemm_kernels, header + "nvfp4,64,128,256,1,TN\n").skipped, "");
 }
 

@@ -82,6 +82,42 @@ TEST(StepScenario, NothingReplacesWhatARowStates) {
   EXPECT_EQ(reason(row), "shard_group was not published");
 }
 
+TEST(StepScenario, CellsChangeANamedModelOrAreRefused) {
+  StepRow row = plain_row();
+  row.num_layers.reset();
+  row.gated_mlp = true;
+  row.num_heads = 48;  // GPT-3 has a key and a value head for each of its query heads.
+  row.num_kv_heads = "";
+  const Model model = expressed(row).scenario.model;
+  EXPECT_TRUE(model.gated_mlp);
+  EXPECT_EQ(model.num_kv_heads, 48);
+  row.num_kv_heads = "MLA";
+  EXPECT_EQ(reason(row), "num_kv_heads = MLA is not a number");
+}
+
+TEST(StepScenario, AShardGroupNeedsShardingThatTheStackSupports) {
+  StepRow row = plain_row();
+  row.shard_group = 2;
+  EXPECT_TRUE(reason(row).starts_with("shard_group requires"));
+  row.sharding = "hsdp";
+  EXPECT_TRUE(reason(row).ends_with("(hsdp) is unknown"));
+}
+
+TEST(StepScenario, ImpossibleMemoryAndReleasesAreRefused) {
+  for (const std::string cells : {"-5,", "4e9,", ",26.4"}) {
+    const CsvTable table = parse_csv("peak_memory_gb,release\n" + cells + "\n", "steps.csv");
+    EXPECT_THROW(read_step_row(table, table.records.at(0)), Error) << cells;
+  }
+}
+
+TEST(StepScenario, UnnamedModelsOfOtherSizesAreNotRankedTogether) {
+  StepRow large = plain_row();
+  large.model = "";
+  StepRow small = large;
+  small.num_layers = 48;
+  EXPECT_NE(choice_of(large), choice_of(small));
+}
+
 TEST(StepScenario, AFrameworkOfAnotherYearIsThatOfTheNearest) {
   StepRow row = plain_row();
   row.framework = "megatron-core-2031";

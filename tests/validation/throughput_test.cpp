@@ -123,6 +123,24 @@ TEST(Scaling, EachSequenceLengthIsACurve) {
   EXPECT_NE(scaling_group_of(shorter), scaling_group_of(longer));
 }
 
+TEST(Scaling, EachBatchPerGpuIsACurve) {
+  ThroughputRow one, two;
+  one.num_gpus = 1, one.global_batch_size = 8;
+  two.num_gpus = 2, two.global_batch_size = 16;
+  EXPECT_EQ(scaling_group_of(one), scaling_group_of(two));
+  two.global_batch_size = 512;
+  EXPECT_NE(scaling_group_of(one), scaling_group_of(two));
+}
+
+TEST(ThroughputScenario, AGlobalBatchIsNotReplacedSilently) {
+  ThroughputRow row = pretraining();
+  row.seq_len = 128;
+  row.global_batch_size = 256;  // less than 8 GPUs x 256
+  EXPECT_TRUE(std::holds_alternative<SkipReason>(outcome_of(row)));
+  row.global_batch_size = 5000;  // 2 x 2048 fit into it
+  EXPECT_EQ(expressed(row).assumptions.at(0).text, "global_batch_size 4096 (whole microbatches)");
+}
+
 // All 40 cores of a DGX-1 decode 200 images a second each.
 TEST(DecodedImages, BusyCoresShareOutTheImages) {
   EXPECT_NEAR(decoded_images_per_s("dgx1-v100-16g", 8), 8000, 1e-9);

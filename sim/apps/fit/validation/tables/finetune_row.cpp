@@ -3,6 +3,7 @@
 #include <sstream>
 
 #include "sim/apps/fit/validation/tables/note_phrases.h"
+#include "sim/base/words.h"
 
 namespace stepcast {
 namespace {
@@ -36,7 +37,9 @@ FinetuneRow read_finetune_row(const CsvTable& table, const CsvRecord& record) {
                   .optimizer = cells.keyword("optimizer"),
                   .optimizer_state = cells.keyword("optimizer_state")};
   if (row.offload == "none") row.offload.clear();
-  row.step.gated_mlp = cells.flag("gated_mlp").value_or(true);
+  if (row.step.sharding == "fsdp1") row.step.sharding = "fsdp";
+  if (is_one_of(row.optimizer_state, {"bf16", "fp16"})) row.optimizer_state = "16bit";
+  if (row.step.num_layers && !row.step.gated_mlp) row.step.gated_mlp = true;
   // The table format defines this phrase in `notes` to mean that frozen weights are upcast.
   constexpr const char* kUpcastMark = "weights to fp32";
   row.upcasts_frozen = row.has_adapters() && states_phrase(row.step.notes, kUpcastMark);

@@ -39,7 +39,7 @@ class FinetuneChanges {
     step.tp = step.tp.value_or(1);
     step.pp = step.pp.value_or(1);
     if (step.precision.empty()) step.precision = assume("precision", "bf16");
-    if (step.sharding.starts_with("fsdp")) step.sharding = "zero3";
+    if (is_one_of(step.sharding, {"fsdp", "fsdp2"})) step.sharding = "zero3";
     if (step.sharding.empty() && is_megatron_) step.sharding = assume("sharding", "zero1");
     // Assume ZeRO-3 for full fine-tuning on several GPUs, because such scripts shard the model,
     // usually with DeepSpeed.
@@ -55,6 +55,8 @@ class FinetuneChanges {
     std::int64_t replicas = step.num_gpus;
     for (const auto& degree : {step.tp, step.cp, step.pp})
       replicas /= std::max<std::int64_t>(degree.value_or(1), 1);
+    if (!step.micro_batch_size && step.global_batch_size && row_.accumulation > 0 && replicas > 0)
+      step.micro_batch_size = *step.global_batch_size / *row_.accumulation / replicas;
     if (!step.global_batch_size && step.micro_batch_size)
       step.global_batch_size =
           std::llround(static_cast<double>(step.dp.value_or(replicas)) *
@@ -245,8 +247,13 @@ RowOutcome to_scenario(const FinetuneRow& row, const GpuMachines& machines, RowL
                       " is not modeled (full, lora, qlora, dpo and dpo_lora are)"};
   if (!is_one_of(row.kernels, {"", "eager", "fused", "compiled", "megatron"}))
     return SkipReason{"kernels = " + row.kernels + " must be eager, fused, compiled or megatron"};
-  if (row.method == "dpo" && row.lora_rank > 0)
-    return SkipReason{"method dpo has no lora_rank; write dpo_lora"};
+  if (!row.has_adapters() &&
+      (row.lora_rank > 0 || !is_one_of(row.base_quantization, {"", "none", "unquantized"})))
+    return SkipReason{"method " + row.method + " has no lora_rank or base_quantization; write " +
+                      (row.method == "dpo" ? "dpo_lora" : "lora or qlora")};
+  if (!row.optimizer_state.empty() && !is_listed(row.optimizer_state, "16bit 8bit fp32* 32bit"))
+    return SkipReason{"optimizer_state = " + row.optimizer_state +
+                      " must be 16bit, 8bit or fp32_master"};
   if (row.gpu.empty() && row.step.step_time_s) return SkipReason{"gpu was not published"};
   std::vector<Note> assumptions;
   // If the row names no GPU, use an H200 as a placeholder. Such a row is scored only for memory,
@@ -268,6 +275,11 @@ RowOutcome to_scenario(const FinetuneRow& row, const GpuMachines& machines, RowL
   RowOutcome outcome = to_scenario(step, library, name);
   const auto* const base = std::get_if<RowScenario>(&outcome);
   if (!base) return outcome;
+  const Plan& plan = base->scenario.plan;
+  if (const std::int64_t microbatches = *step.global_batch_size / plan.dp / plan.micro_batch_size;
+      row.accumulation.value_or(microbatches) != microbatches)
+    return SkipReason{"accumulation must be global_batch_size / (dp x micro_batch_size) = " +
+                      std::to_string(microbatches)};
   std::vector<std::string> changes =
       std::move(writer).changes(step, *parse_json(base->json, "").root().member("stack"));
   if (!machine.device.empty())

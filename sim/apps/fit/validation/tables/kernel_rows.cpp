@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "sim/apps/fit/validation/tables/note_phrases.h"
+#include "sim/base/words.h"
 #include "sim/compute/dims.h"
 #include "sim/compute/mixer_work.h"
 #include "sim/compute/scaled_numbers.h"
@@ -160,10 +161,14 @@ TimedKernels gemm_kernels(const CsvCells& cells) {
   const std::int64_t batch = cells.integer("batch").value_or(1);
   if (m.value_or(0) < 1 || n.value_or(0) < 1 || k.value_or(0) < 1)
     return skip("m, n or k was not published");
+  if (batch < 1) return skip("batch must be above 0");
+  const std::string layout = cells.keyword("layout");
+  if (!is_one_of(layout, {"", "?", "tn", "nn", "nt", "tt"}))
+    return skip("layout " + cells.text("layout") + " must be TN, NN or NT");
   // The transposed layout of weight gradients has its own rate.
-  const KernelKind kind = batch > 1                      ? kBatchedGemmForward
-                          : cells.text("layout") == "NT" ? kGemmWgrad
-                                                         : kGemmForward;
+  const KernelKind kind = batch > 1        ? kBatchedGemmForward
+                          : layout == "nt" ? kGemmWgrad
+                                           : kGemmForward;
   TimedKernels timed{
       .kernels = {{.kind = kind, .dtype = *dtype, .causal = false, .dims = {*m, *n, *k, batch}}},
       .skipped = {}};

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <array>
-#include <vector>
 
 #include "sim/base/words.h"
 #include "sim/plan/schedules/schedules.h"
@@ -18,80 +17,6 @@ constexpr PublishedSchedule kPublishedSchedules[] = {
     {"", "one_f_one_b"},    {"unknown", "one_f_one_b"}, {"1f1b", "one_f_one_b"},
     {"zb-1p", "zb_h1"},     {"zb-2p", "zb_h2", true},   {"zb-2p*", "zb_h2", true},
     {"zb-v", "zb_v", true},
-};
-
-class Objections {
- public:
-  Objections(const StepRow& row, bool has_model, bool has_like) : row_(row) {
-    missing(has_model);
-    if (!has_model && !has_like) sizes();
-    training();
-    plan();
-  }
-  std::string text() const {
-    std::string all;
-    for (const std::string& reason : reasons_) all += (all.empty() ? "" : "; ") + reason;
-    return all;
-  }
-
- private:
-  void add(std::string reason) { reasons_.push_back(std::move(reason)); }
-  void require(const std::optional<std::int64_t>& cell, const char* name) {
-    if (!cell)
-      add(std::string(name) + " was not published");
-    else if (*cell < 1)
-      add(std::string(name) + " = " + std::to_string(*cell) + " is not positive");
-  }
-
-  void missing(bool has_model) {
-    if (row_.num_gpus < 1) add("n_gpus was not published");
-    if (!has_model && !row_.num_layers && !row_.model.empty())
-      add("model \"" + row_.model +
-          "\" is not a file (a shipped name, or a path relative to the table)");
-    if (!has_model) {
-      require(row_.num_layers, "num_layers");
-      require(row_.hidden_size, "hidden_size");
-      require(row_.num_heads, "num_heads");
-    }
-    require(row_.seq_len, "seq_len");
-    require(row_.tp, "tp");
-    require(row_.pp, "pp");
-    require(row_.global_batch_size, "global_batch_size");
-    for (const auto& [cell, name] : {std::pair{row_.dp, "dp"},
-                                     {row_.cp, "cp"},
-                                     {row_.vp, "vp"},
-                                     {row_.ep, "ep"},
-                                     {row_.micro_batch_size, "micro_batch_size"}})
-      if (cell) require(cell, name);
-  }
-
-  void sizes() {
-    if (row_.num_experts.value_or(0) > 0) {
-      require(row_.experts_per_token, "experts_per_token");
-      require(row_.moe_ffn_hidden_size, "moe_ffn_hidden_size");
-    }
-    if (!row_.num_kv_heads.empty() && !number_of<std::int64_t>(row_.num_kv_heads))
-      add("num_kv_heads = " + row_.num_kv_heads + " is not a number");
-  }
-
-  void training() {
-    if (!precision_of(row_.precision))
-      add(row_.precision.empty() ? "precision was not published"
-                                 : "precision " + row_.precision + " is not modeled");
-  }
-
-  void plan() {
-    if (row_.sharding == "hsdp") require(row_.shard_group, "shard_group");
-    if (!zero_stage_of(row_.sharding))
-      add("sharding " + row_.sharding + " is not modeled (none, zero1, zero2, zero3 and hsdp are)");
-    if (!is_interleaved(row_.schedule) && !find_published(row_.schedule) &&
-        std::ranges::count(schedule_table(), row_.schedule, &Schedule::name) == 0)
-      add("schedule " + row_.schedule + " is not modeled");
-    if (!recompute_of(row_.recompute)) add("recompute " + row_.recompute + " is not modeled");
-  }
-
-  const StepRow& row_;
-  std::vector<std::string> reasons_;
 };
 
 }  // namespace
@@ -126,8 +51,56 @@ const PublishedSchedule* find_published(const std::string& name) {
   return found == std::end(kPublishedSchedules) ? nullptr : found;
 }
 
-std::string objections_to(const StepRow& row, bool has_model, bool has_like) {
-  return Objections(row, has_model, has_like).text();
+std::string objections_to(const StepRow& row, const Model* base) {
+  std::string reasons;
+  const auto add = [&](const std::string& reason) {
+    reasons += (reasons.empty() ? "" : "; ") + reason;
+  };
+  const auto require = [&](const std::optional<std::int64_t>& cell, const std::string& name) {
+    if (!cell)
+      add(name + " was not published");
+    else if (*cell < 1)
+      add(name + " = " + std::to_string(*cell) + " is not positive");
+  };
+  if (row.num_gpus < 1) add("n_gpus was not published");
+  if (!base && !row.num_layers && !row.model.empty())
+    add("model \"" + row.model +
+        "\" is not a file (a shipped name, or a path relative to the table)");
+  if (!base || row.num_layers) {
+    require(row.num_layers, "num_layers");
+    require(row.hidden_size, "hidden_size");
+    require(row.num_heads, "num_heads");
+  }
+  require(row.seq_len, "seq_len");
+  require(row.tp, "tp");
+  require(row.pp, "pp");
+  require(row.global_batch_size, "global_batch_size");
+  for (const auto& [cell, name] : {std::pair{row.dp, "dp"},
+                                   {row.cp, "cp"},
+                                   {row.vp, "vp"},
+                                   {row.ep, "ep"},
+                                   {row.micro_batch_size, "micro_batch_size"}})
+    if (cell) require(cell, name);
+  if (!base && row.num_experts > 0) {
+    require(row.experts_per_token, "experts_per_token");
+    require(row.moe_ffn_hidden_size, "moe_ffn_hidden_size");
+  }
+  if (!row.num_kv_heads.empty() && !number_of<std::int64_t>(row.num_kv_heads) &&
+      !(base && base->latent_attention.is_used()))
+    add("num_kv_heads = " + row.num_kv_heads + " is not a number");
+  if (!precision_of(row.precision))
+    add(row.precision.empty() ? "precision was not published"
+                              : "precision " + row.precision + " is not modeled");
+  if (row.sharding == "hsdp") require(row.shard_group, "shard_group");
+  if (!zero_stage_of(row.sharding))
+    add("sharding " + row.sharding + " is not modeled (none, zero1, zero2, zero3 and hsdp are)");
+  if (row.shard_group > 1 && zero_stage_of(row.sharding) == 0)
+    add("shard_group requires a sharding (zero1, zero2, zero3 or hsdp)");
+  if (!is_interleaved(row.schedule) && !find_published(row.schedule) &&
+      std::ranges::count(schedule_table(), row.schedule, &Schedule::name) == 0)
+    add("schedule " + row.schedule + " is not modeled");
+  if (!recompute_of(row.recompute)) add("recompute " + row.recompute + " is not modeled");
+  return reasons;
 }
 
 }  // namespace stepcast

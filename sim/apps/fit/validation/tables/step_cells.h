@@ -31,9 +31,9 @@ struct PublishedSchedule {
 const PublishedSchedule* find_published(const std::string& name);
 
 /// Returns why a row of a table of measured step times cannot be predicted, or "" if it can. The
-/// text lists the settings that are unsupported, or required but not published. `has_model` is
-/// whether the row names a model file. `has_like` is whether a similar built-in MoE model supplies
-/// the sizes that the row omits.
-std::string objections_to(const StepRow& row, bool has_model, bool has_like);
+/// text lists the settings that are unsupported, or required but not published. `base` is the
+/// model file that the row names, a similar built-in MoE model that supplies the sizes that the row
+/// omits, or null.
+std::string objections_to(const StepRow& row, const Model* base);
 
 }  // namespace stepcast

@@ -9,7 +9,7 @@ namespace {
 constexpr std::int64_t kAssumedVocabulary = 50304;
 
 void set_family(const StepRow& row, Model& model) {
-  if (row.gated_mlp) {
+  if (row.gated_mlp == true) {
     model.gated_mlp = true;
     model.activation = Activation::kSwiglu;
     model.norm = Norm::kRmsNorm;
@@ -27,15 +27,16 @@ Model model_of_columns(const StepRow& row, std::vector<Note>& assumptions) {
   Model model;
   model.hidden_size = *row.hidden_size;
   model.num_heads = *row.num_heads;
-  model.num_kv_heads = number_of<std::int64_t>(row.num_kv_heads).value_or(model.num_heads);
+  model.num_kv_heads = model.num_heads;
   model.head_dim = row.head_dim.value_or(model.hidden_size / model.num_heads);
   model.ffn_hidden_size =
       published_or(row.ffn_hidden_size, 4 * model.hidden_size, "ffn_hidden_size 4 h", assumptions);
   model.vocab_size = published_or(row.vocab_size, kAssumedVocabulary,
                                   "vocab_size " + std::to_string(kAssumedVocabulary), assumptions);
+  const bool is_gated = row.gated_mlp == true;
   model.tied_embeddings =
-      published_or(row.tied_embeddings, !row.gated_mlp,
-                   row.gated_mlp ? "untied embeddings" : "tied embeddings", assumptions);
+      published_or(row.tied_embeddings, !is_gated,
+                   is_gated ? "untied embeddings" : "tied embeddings", assumptions);
   set_family(row, model);
   if (row.num_experts.value_or(0) > 0)
     model.experts = {.count = *row.num_experts,
@@ -48,9 +49,15 @@ Model model_of_columns(const StepRow& row, std::vector<Note>& assumptions) {
 
 Model with_stated_sizes(Model model, const StepRow& row) {
   const bool splits_hidden = model.head_dim * model.num_heads == model.hidden_size;
+  const bool is_multi_head = model.num_kv_heads == model.num_heads;
   model.hidden_size = row.hidden_size.value_or(model.hidden_size);
   model.num_heads = row.num_heads.value_or(model.num_heads);
-  model.num_kv_heads = number_of<std::int64_t>(row.num_kv_heads).value_or(model.num_kv_heads);
+  model.num_kv_heads = number_of<std::int64_t>(row.num_kv_heads)
+                           .value_or(is_multi_head ? model.num_heads : model.num_kv_heads);
+  if (row.gated_mlp && *row.gated_mlp != model.gated_mlp) {
+    model.gated_mlp = *row.gated_mlp;
+    model.activation = model.gated_mlp ? Activation::kSwiglu : Activation::kGelu;
+  }
   if (splits_hidden && model.num_heads > 0) model.head_dim = model.hidden_size / model.num_heads;
   model.head_dim = row.head_dim.value_or(model.head_dim);
   model.ffn_hidden_size = row.ffn_hidden_size.value_or(model.ffn_hidden_size);

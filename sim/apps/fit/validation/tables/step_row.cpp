@@ -37,6 +37,14 @@ bool read_outcome(const CsvTable& table, const CsvRecord& record, const std::str
   reject(table, record, "outcome", "= \"" + cell + "\" must be ok or oom");
 }
 
+std::optional<double> read_gigabytes(const CsvTable& table, const CsvRecord& record,
+                                     const char* column) {
+  const CsvCells cells(table, record);
+  const std::optional<double> size = cells.number(column);
+  if (!size || (*size >= 0 && *size <= 1e6)) return size;
+  reject(table, record, column, "= " + cells.text(column) + " must be a size in GB, from 0 to 1e6");
+}
+
 /// Reads `num_kv_heads`: a number in any form that spreadsheets write, or a kind of attention
 /// ("mla").
 std::string read_kv_heads(const CsvCells& cells) {
@@ -52,7 +60,7 @@ void read_model_cells(const CsvCells& cells, StepRow& row) {
   row.num_heads = cells.integer("num_heads");
   row.num_kv_heads = read_kv_heads(cells);
   row.ffn_hidden_size = cells.integer("ffn_hidden_size");
-  row.gated_mlp = cells.flag("gated_mlp").value_or(false);
+  row.gated_mlp = cells.flag("gated_mlp");
   row.vocab_size = cells.integer("vocab_size");
   row.tied_embeddings = cells.flag("tied_embeddings");
   row.num_experts = cells.integer("num_experts");
@@ -104,11 +112,16 @@ void read_software_cells(const CsvTable& table, const CsvRecord& record, StepRow
 
 bool is_release(std::string_view text) {
   const auto is_digit = [](char c) { return c >= '0' && c <= '9'; };
-  return text.size() == 5 && text[2] == '.' && std::ranges::count_if(text, is_digit) == 4;
+  return text.size() == 5 && text[2] == '.' && std::ranges::count_if(text, is_digit) == 4 &&
+         text.substr(3) >= "01" && text.substr(3) <= "12";
 }
 
 std::string choice_of(const StepRow& row) {
-  return row.model + "|" + row.cluster + "|" + std::to_string(row.num_gpus);
+  std::string model = row.model;
+  if (model.empty())
+    for (const auto& size : {row.num_layers, row.hidden_size, row.ffn_hidden_size, row.num_experts})
+      model += std::to_string(size.value_or(0)) + " ";
+  return model + "|" + row.cluster + "|" + std::to_string(row.num_gpus);
 }
 
 double tokens_of(const StepRow& row) {
@@ -135,8 +148,8 @@ StepRow read_step_row(const CsvTable& table, const CsvRecord& record) {
   row.step_time_s = cells.number("step_time_s");
   if (row.step_time_s && *row.step_time_s <= 0)
     reject(table, record, "step_time_s", "= " + cells.text("step_time_s") + " must be positive");
-  row.peak_memory_gb = cells.number("peak_memory_gb");
-  row.reserved_memory_gb = cells.number("reserved_memory_gb");
+  row.peak_memory_gb = read_gigabytes(table, record, "peak_memory_gb");
+  row.reserved_memory_gb = read_gigabytes(table, record, "reserved_memory_gb");
   row.memory_kind = read_memory_kind(table, record, cells.keyword("memory_kind"));
   row.out_of_memory = read_outcome(table, record, cells.keyword("outcome"));
   return row;

@@ -37,8 +37,7 @@ struct StepRow {
   std::string model;
   std::optional<std::int64_t> num_layers, hidden_size, num_heads, ffn_hidden_size, vocab_size;
   std::string num_kv_heads;  ///< a number, or the name of another kind of attention ("mla")
-  bool gated_mlp = false;
-  std::optional<bool> tied_embeddings;
+  std::optional<bool> gated_mlp, tied_embeddings;
   std::optional<std::int64_t> num_experts, experts_per_token, moe_ffn_hidden_size, dense_layers;
   std::optional<std::int64_t> head_dim, mtp_num_layers;
   std::optional<std::int64_t> seq_len;
@@ -76,7 +75,7 @@ T published_or(const std::optional<T>& cell, T rule, const std::string& what,
 bool is_release(std::string_view text);
 
 /// Returns a key that groups runs for ranking. Runs with the same model, cluster and number of GPUs
-/// have the same key.
+/// have the same key. A model without a name is identified by its sizes.
 std::string choice_of(const StepRow& row);
 /// Returns the number of tokens in one step.
 double tokens_of(const StepRow& row);

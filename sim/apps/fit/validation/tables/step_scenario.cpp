@@ -275,7 +275,7 @@ std::string row_model_json(const Model& model) {
 
 Published published_of(const StepRow& row) {
   const auto bytes_of = [](const std::optional<double>& gigabytes) {
-    return Bytes(std::llround(std::clamp(gigabytes.value_or(0), 0.0, 1e6) * 1e9));
+    return Bytes(std::llround(gigabytes.value_or(0) * 1e9));
   };
   return {.step_time = Seconds(row.step_time_s.value_or(0)),
           .peak_memory = bytes_of(row.peak_memory_gb),
@@ -293,7 +293,7 @@ RowOutcome to_scenario(const StepRow& cells, RowLibrary& library, const std::str
   const StepRow row = with_recipe(cells, model_name, assumptions);
   const Model* const named = row.num_layers ? nullptr : library.model(model_name);
   const Model* const like = row.num_layers ? library.mixture_like(row) : nullptr;
-  if (std::string text = objections_to(row, named != nullptr, like != nullptr); !text.empty())
+  if (std::string text = objections_to(row, named ? named : like); !text.empty())
     return SkipReason{std::move(text)};
   const Cluster* const cluster = library.cluster(row.cluster);
   if (!cluster) return unknown_cluster(row.cluster);

@@ -90,10 +90,11 @@ std::variant<RowStack, SkipReason> stack_of(const StepRow& row, const std::strin
   const std::string name = stack_name.empty() ? library.stack_name(row) : stack_name;
   const BaseStack base = find_base(row, name, generation, library);
   if (!base.stack) return SkipReason{"no stack profile for framework \"" + name + "\""};
-  if (row.sharding == "zero3" && !base.stack->profile.fitted_plans.empty())
+  if (zero_stage_of(row.sharding) == 3 && !base.stack->profile.fitted_plans.empty())
     return SkipReason{"stack \"" + base.stack->profile.name +
                       "\" was fitted to runs with unsharded weights, so its cost of sharding them "
-                      "(zero3) is unknown"};
+                      "(" +
+                      row.sharding + ") is unknown"};
   if (base.name != name)
     assumptions.push_back(assumption_note(
         "row_stack", "stack " + base.name + " (its year, or the precision, asks for another)"));

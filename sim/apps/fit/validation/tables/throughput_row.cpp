@@ -1,5 +1,7 @@
 #include "sim/apps/fit/validation/tables/throughput_row.h"
 
+#include <algorithm>
+
 namespace stepcast {
 
 ThroughputRow read_throughput_row(const CsvTable& table, const CsvRecord& record) {
@@ -29,8 +31,8 @@ ThroughputRow read_throughput_row(const CsvTable& table, const CsvRecord& record
 }
 
 std::string scaling_group_of(const ThroughputRow& row) {
-  const std::string batch =
-      row.micro_batch_size ? std::to_string(*row.micro_batch_size) : std::string("-");
+  const std::string batch = std::to_string(row.micro_batch_size.value_or(
+      row.global_batch_size.value_or(0) / std::max<std::int64_t>(row.num_gpus, 1)));
   std::string group;
   for (const std::string& part : {row.framework, row.model, row.cluster, row.precision, batch})
     group += part + "|";

@@ -35,6 +35,9 @@ std::string objection(const ThroughputRow& row, const std::optional<Benchmark>& 
     return "micro_batch_size was not published";
   if (row.micro_batch_size.value_or(1) < 1 || row.global_batch_size.value_or(1) < 1)
     return "micro_batch_size and global_batch_size must be above 0";
+  if (row.global_batch_size &&
+      *row.global_batch_size / row.num_gpus < row.micro_batch_size.value_or(1))
+    return "global_batch_size must be at least n_gpus x micro_batch_size";
   return row.seq_len.value_or(1) < 1 && benchmark->batch_in_tokens ? "seq_len must be above 0" : "";
 }
 
@@ -69,6 +72,11 @@ class ReplicaScenario {
     };
     if (!row_.micro_batch_size && !row_.global_batch_size)
       from_benchmark("micro_batch_size", benchmark_.images);
+    if (const std::int64_t samples = global_batch_size_ * benchmark_.packed;
+        !benchmark_.batch_in_tokens && row_.global_batch_size.value_or(samples) != samples)
+      assumptions.push_back(assumption_note(
+          "from_benchmark",
+          "global_batch_size " + std::to_string(samples) + " (whole microbatches)"));
     const std::int64_t seq_len = row_.seq_len ? *row_.seq_len : assumed_seq_len();
     if (!row_.seq_len && seq_len > 1) from_benchmark("seq_len", seq_len);
     return parse_row(text(seq_len), std::move(assumptions), library_);
