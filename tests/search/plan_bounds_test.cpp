@@ -102,5 +102,37 @@ TEST(PlanBounds, CountTheReductionOfEveryLayerWithShardedGradients) {
   EXPECT_LE(bound.step_time, step);
 }
 
+void expect_bounds_of(const std::string& plan, const std::string& training,
+                      const std::string& topology = "dgx-h100") {
+  const Scenario scenario =
+      parse_scenario(R"({"model": "llama2-7b", "stack": "megatron-core", "topology": ")" +
+                         topology + R"(", "plan": {)" + plan +
+                         R"(}, "training": {"global_batch_size": 2, )" + training + "}}",
+                     Library{STEPCAST_SOURCE_DIR});
+  PlanBounds bounds(scenario);
+  const PlanBound bound = bounds.sharpened(scenario.plan, bounds.of(scenario.plan));
+  const Report report = predict(scenario).report;
+  EXPECT_LE(bound.step_time, report.step_time * kRounding) << plan << training;
+  EXPECT_LE(bound.memory_share, report.memory[report.fullest_stage].share()) << plan << training;
+}
+
+// One frozen layer divides the two-layer model, and two divide the last stage of the optimizer's
+// small pipeline, whose 8 layers would be extrapolated to 2 * (8 - 1) trained ones.
+TEST(PlanBounds, HoldIfOnlyTheFirstFewLayersAreFrozen) {
+  expect_bounds_of(R"("tp": 2, "dp": 1, "micro_batch_size": 2, "recompute": "full")",
+                   R"("seq_len": 4096, "frozen": {"embedding": true, "layers": 1})");
+  expect_bounds_of(R"("pp": 4, "dp": 1)", R"("seq_len": 512, "frozen": {"layers": 2})");
+}
+
+// With sequence parallelism, the embedding's backward pass begins with an all-gather. It is
+// launched and awaited once, not once for each of the 32 layers.
+TEST(PlanBounds, DoNotChargeEveryLayerForTheEmbeddingsAllGather) {
+  expect_bounds_of(R"("tp": 4, "dp": 2, "sequence_parallel": true, "zero_stage": 2)",
+                   R"("seq_len": 128)");
+  expect_bounds_of(R"("tp": 4, "dp": 1, "micro_batch_size": 2, "sequence_parallel": true)",
+                   R"("seq_len": 4096, "adapters": {"rank": 16, "also_trained": ["embedding"]})",
+                   "a100-pcie-8");
+}
+
 }  // namespace
 }  // namespace stepcast

@@ -71,6 +71,11 @@ std::size_t end_of_reduction(const Block& block, std::size_t op) {
   return op;
 }
 
+bool is_tensor_collective_outside_layers(const Op& op) {
+  const auto* const collective = std::get_if<Collective>(&op.what);
+  return collective && collective->channel == Channel::kTensor && op.origin.layer < 0;
+}
+
 /// Splits the passes of a two-layer program into those of the embedding, a layer and the head.
 class Reader {
  public:
@@ -116,14 +121,15 @@ class Reader {
       if (!parts[i] || starts[i] >= starts[i + 1]) continue;
       PassStretches& stretches = parts[i]->passes[static_cast<std::size_t>(pass)];
       stretches.last = stretch(id, starts[i], starts[i + 1], true);
-      // With sharded gradients, layer 0's backward pass represents that of every layer. The
-      // embedding runs next, and waits for ops that a following layer would not wait for. To avoid
-      // charging every layer for this wait, treat layer 0 as if no module followed it.
-      stretches.followed = is_second && shares_weights_ && parts[i] == &layer
-                               ? stretches.last
-                               : stretch(id, starts[i], starts[i + 1], false);
-      parts[i]->ops[static_cast<std::size_t>(pass)].assign(numbers_[id].data() + starts[i],
-                                                           numbers_[id].data() + starts[i + 1]);
+      // If layer 0 represents every layer, the embedding runs next. It launches and waits for ops
+      // that a following layer does not have, such as the all-gather of sequence parallelism. To
+      // avoid charging every layer for them, treat layer 0 as if no module followed it.
+      const bool precedes_embedding = is_second && parts[i] == &layer;
+      stretches.followed =
+          precedes_embedding ? stretches.last : stretch(id, starts[i], starts[i + 1], false);
+      for (std::size_t op = starts[i]; op < starts[i + 1]; ++op)
+        if (!precedes_embedding || !is_tensor_collective_outside_layers(block.ops[op]))
+          parts[i]->ops[static_cast<std::size_t>(pass)].push_back(numbers_[id][op]);
       if (is_forward) parts[i]->kept = kept_by(block, starts[i], starts[i + 1]);
       if (pass == Pass::kBackward && !shares_weights_)
         parts[i]->extra = memory_of(block, starts[i], starts[i + 1]).height;

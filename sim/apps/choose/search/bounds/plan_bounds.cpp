@@ -2,11 +2,13 @@
 
 #include <algorithm>
 #include <cmath>
+#include <limits>
 
 #include "sim/model/composition.h"
 #include "sim/model/parts.h"
 #include "sim/plan/microbatches.h"
 #include "sim/plan/objective.h"
+#include "sim/plan/weight_options.h"
 #include "sim/stepcast.h"
 
 namespace stepcast {
@@ -29,6 +31,17 @@ Scenario without_teacher(Scenario scenario) {
   return scenario;
 }
 
+/// Returns `scenario` with all layers frozen, if any are. The bounds extrapolate from the first few
+/// layers, which must therefore be alike and no more expensive than any other layer.
+Scenario with_uniform_freezing(Scenario scenario) {
+  std::shared_ptr<const WeightOptions>& weights = scenario.training.smaller_weights;
+  if (!weights || weights->frozen_layers == 0 || !is_layer_stack(scenario.model)) return scenario;
+  WeightOptions frozen = *weights;
+  frozen.frozen_layers = std::numeric_limits<std::int64_t>::max();
+  weights = std::make_shared<const WeightOptions>(frozen);
+  return scenario;
+}
+
 std::optional<Scenario> with_shorter_microbatches(const Scenario& scenario) {
   if (!microbatches_differ(scenario.training)) return std::nullopt;
   Scenario shorter = scenario;
@@ -48,7 +61,7 @@ std::optional<PassTable> shorter_pass_table(const Scenario& scenario,
 }  // namespace
 
 PlanBounds::PlanBounds(const Scenario& scenario, SharedPasses* shared)
-    : scenario_(without_teacher(scenario)),
+    : scenario_(with_uniform_freezing(without_teacher(scenario))),
       models_(cost_models(scenario_)),
       cuts_(scenario_),
       shorter_(with_shorter_microbatches(scenario_)),
