@@ -40,6 +40,20 @@ TEST(SharedPasses, ServeAnotherGpu) {
   EXPECT_EQ(shared.of(gpt_22b_on("dgx-h200", 8).scenario, false).passes.size(), 1u);
 }
 
+// Hopper needs transposed copies of FP8 tensors, and Blackwell does not.
+TEST(SharedPasses, DistinguishGpusThatTransposeFp8Tensors) {
+  SharedPasses shared;
+  for (const char* const topology : {"dgx-h100", "dgx-b200"}) {
+    Scenario scenario = gpt_22b_on(topology, 8).scenario;
+    scenario.training.precision = Dtype::kFp8;
+    scenario.plan.recompute = Recompute::kNone;
+    const PlanBound alone = PlanBounds(scenario).of(scenario.plan);
+    const PlanBound sharing = PlanBounds(scenario, &shared).of(scenario.plan);
+    EXPECT_EQ(sharing.step_time.value(), alone.step_time.value()) << topology;
+    EXPECT_EQ(sharing.memory_share, alone.memory_share) << topology;
+  }
+}
+
 OpenScenario small_moe_on(const std::string& topology, std::int64_t gpus) {
   return load_open_scenario(R"({"topology": ")" + topology + R"(", "stack": "megatron-core",
       "model": {"model_type": "mixtral", "num_hidden_layers": 4, "hidden_size": 1024,
