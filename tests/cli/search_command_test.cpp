@@ -80,6 +80,13 @@ TEST(SearchCommand, TellsWhyNotAnotherPlan) {
   EXPECT_NE(run.out.find("best: TP 8, "), std::string::npos) << run.out;
 }
 
+TEST(SearchCommand, KeepsFixedFieldsWhenItTellsWhyNot) {
+  const ProgramRun run =
+      search(question(R"("hidden_size": 4096)"), {"--tp", "4", "--why", "recompute full"});
+  ASSERT_EQ(run.exit_code, 0) << run.err;
+  EXPECT_NE(run.out.find("best: TP 4, "), std::string::npos) << run.out;
+}
+
 TEST(SearchCommand, RefusesWhatItCannotRead) {
   const std::string small = question(R"("hidden_size": 4096)");
   EXPECT_EQ(search(small, {"--why", "tp many"}).exit_code, 2);

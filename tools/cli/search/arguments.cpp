@@ -223,8 +223,7 @@ SearchOptions SearchArguments::search_options(const Scenario& question,
   options.pattern.values = question.plan;
   for (const std::string& field : fixed) options.pattern.pin(field);
   const PlanPattern flags = scenario.fixed_plan();
-  options.pattern.values = flags.applied_to(options.pattern.values);
-  for (const FieldRow<Plan>* const field : flags.fields) options.pattern.pin(field->spec.key);
+  options.pattern.add(flags);
   options.techniques = techniques_of(*this, question);
   options.techniques.add(flags.values);
   options.economies = scenario.open_economies();

@@ -118,15 +118,13 @@ std::optional<FittingRun> fitting_plan(const SearchArguments& arguments,
                                         .code = problem_code::kOutOfMemory}});
 }
 
-/// Implements --why: compares the best plan that matches `pattern` with the best plan overall. If
-/// the training framework supports no matching plan, searches again without the framework's
-/// restrictions.
+/// Implements --why: compares the best plan that matches `pattern` with the best plan overall.
+/// Fixed fields stay fixed unless `pattern` names them. If the training framework supports no
+/// matching plan, searches again without the framework's restrictions.
 std::string answer_why(const std::string& pattern, const std::vector<OpenScenario>& questions,
                        SearchOptions options, const SearchResult& result) {
-  // The fields that the search has fixed stay fixed, unless the pattern names them.
   const PlanPattern asked = read_plan_pattern(pattern);
-  options.pattern.values = asked.applied_to(options.pattern.values);
-  for (const FieldRow<Plan>* const field : asked.fields) options.pattern.pin(field->spec.key);
+  options.pattern.add(asked);
   options.techniques.add(asked.values);
   options.top = 1;
   options.within = 0;

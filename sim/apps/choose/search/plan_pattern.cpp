@@ -85,6 +85,11 @@ void PlanPattern::pin(std::string_view name) {
   if (std::ranges::find(fields, row) == fields.end()) fields.push_back(row);
 }
 
+void PlanPattern::add(const PlanPattern& other) {
+  values = other.applied_to(values);
+  for (const FieldRow<Plan>* const row : other.fields) pin(row->spec.key);
+}
+
 Plan PlanPattern::applied_to(Plan plan) const {
   for (const FieldRow<Plan>* const row : fields) row->set(plan, row->get(values));
   return plan;

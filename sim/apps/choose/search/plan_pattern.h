@@ -22,6 +22,8 @@ struct PlanPattern {
   /// Marks the plan field `field` as fixed by this partial plan, at the value that it has in
   /// `values`. Throws Error(kUsage) if plans have no such field.
   void pin(std::string_view field);
+  /// Also fixes the fields of `other`, at its values.
+  void add(const PlanPattern& other);
   /// Returns `plan` with every field that this partial plan specifies overwritten.
   Plan applied_to(Plan plan) const;
 };

@@ -78,9 +78,7 @@ std::vector<PlanPattern> measured_layouts(const Regime& regime, std::span<const 
   std::vector<PlanPattern> layouts;
   for (const auto& [distance, text] : near) {
     if (layouts.size() == kMaxLayouts || !seen.insert(text).second) continue;
-    PlanPattern& layout = layouts.emplace_back(read_plan_pattern(text));
-    layout.values = fixed.applied_to(layout.values);
-    for (const FieldRow<Plan>* const field : fixed.fields) layout.pin(field->spec.key);
+    layouts.emplace_back(read_plan_pattern(text)).add(fixed);
   }
   return layouts;
 }
