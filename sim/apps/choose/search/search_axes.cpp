@@ -5,6 +5,7 @@
 #include "sim/frameworks/framework_rules.h"
 #include "sim/plan/fields/fields.h"
 #include "sim/plan/schedules/schedules.h"
+#include "sim/plan/stage_plan.h"
 
 namespace stepcast {
 namespace {
@@ -49,8 +50,14 @@ bool can_offload_optimizer(const Scenario& scenario, const OptionalSearchAxes& a
 std::vector<std::string_view> fields_not_searched(const Scenario& scenario,
                                                   const OptionalSearchAxes& axes) {
   std::vector<std::string_view> fields;
+  // The search chooses the pipeline, and so drops the settings that depend on its stages.
+  const Plan& own = scenario.plan;
+  Plan kept = own;
+  kept.stages = for_any_stages(own.stages);
   for (const FieldRow<Plan>& row : plan_fields()) {
-    const bool is_varied = row.spec.searched ||
+    const bool is_dropped =
+        row.write ? row.write(kept) != row.write(own) : row.get(kept) != row.get(own);
+    const bool is_varied = row.spec.searched || is_dropped ||
                            (axes.refinements && std::ranges::count(kRefinedFields, row.spec.key)) ||
                            (axes.varies_offload && row.spec.key.starts_with("offload"));
     if (!is_varied && (row.spec.topic != kExpertFields || scenario.model.experts.are_used()))
