@@ -118,14 +118,6 @@ bool offloads_needlessly(const Scenario& question, const Answer& answer) {
   return plan_problems(question, plan).empty() && fits_like(answer, question, plan);
 }
 
-/// Returns `last_resort` if it has a plan. Otherwise returns `answer`, which has none either, and
-/// is exact only if both searches were.
-Answer or_last_resort(Answer answer, Answer last_resort) {
-  if (last_resort.has_plan()) return last_resort;
-  answer.result.is_exact &= last_resort.result.is_exact;
-  return answer;
-}
-
 /// Searches for the best plans of one scenario. If no plan fits in memory, it searches again
 /// without headroom, and then with optimizer offloading. For the Hugging Face Trainer, the last
 /// resort is context parallelism and activation offloading instead.
@@ -150,17 +142,17 @@ Answer answer_question(const Scenario& question, std::size_t index, SearchOption
       options.headroom = 0;
       continue;
     }
-    if (options.techniques.framework == Framework::kAccelerate &&
-        !options.techniques.context_parallel) {
-      options.techniques.context_parallel = true;
-      return or_last_resort(std::move(answer),
-                            answer_question(question, index, options, deadline, std::move(known)));
-    }
-    if (!can_offload_optimizer(question, options.techniques) || options.techniques.offload)
+    OptionalSearchAxes& axes = options.techniques;
+    if (axes.framework == Framework::kAccelerate && !axes.context_parallel)
+      axes.context_parallel = true;
+    else if (can_offload_optimizer(question, axes) && !axes.offload)
+      axes.offload = true;
+    else
       return answer;
-    options.techniques.offload = true;
-    return or_last_resort(std::move(answer),
-                          answer_question(question, index, options, deadline, std::move(known)));
+    Answer last_resort = answer_question(question, index, options, deadline, std::move(known));
+    if (last_resort.has_plan()) return last_resort;
+    answer.result.is_exact &= last_resort.result.is_exact;
+    return answer;
   }
 }
 
