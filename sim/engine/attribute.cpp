@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <map>
 #include <utility>
 
 namespace stepcast {
@@ -193,6 +194,8 @@ class Accountant {
       else if (kTakesTime)
         charge(activity.begin, activity.end, activity);
       host_waits_.clear();
+    } else if (kKind == AccountOp::Kind::kKernel) {
+      side_kernels_.emplace(activity.begin, &op);
     }
     if (op.signal != kNone) slots_[call_->first_signal + op.signal] = activity;
     last(op.stream) = activity;
@@ -265,14 +268,26 @@ class Accountant {
   }
 
   void charge(double from, double to, const Activity& activity) {
-    const Seconds time(to - from);
-    if (activity.cause == kHost) {
-      time_.wait_host += time;
-      return;
-    }
+    if (activity.cause == kHost) return charge_side_kernels(from, to);
     ChannelWait& wait = time_.waits[activity.cause - 1u];
-    wait.time += time;
+    wait.time += Seconds(to - from);
     if (wait.joins_stages) wait.moving += Seconds(to - std::clamp(activity.moving, from, to));
+  }
+
+  /// Charges a wait for an op that is no transfer to the kernels that run on other streams
+  /// meanwhile, and the rest to the host. Waits are charged in the order of time.
+  void charge_side_kernels(double from, double to) {
+    for (auto next = side_kernels_.begin(); next != side_kernels_.end() && next->first < to;) {
+      const AccountOp& op = *next->second;
+      const double begin = std::max(from, next->first), end = next->first + op.duration;
+      if (const double until = std::min(end, to); until > begin) {
+        time_.wait_host += Seconds(begin - from);
+        charge_kernel(op, op.duration, (until - begin) / op.duration);
+        from = until;
+      }
+      next = end <= to ? side_kernels_.erase(next) : std::next(next);
+    }
+    time_.wait_host += Seconds(to - from);
   }
 
   /// After the last kernel the rank's other streams and its CPU come to an end, one after the
@@ -304,6 +319,8 @@ class Accountant {
   std::array<Cause, kMaxChannels> causes_{};  // by channel
   std::vector<Activity> slots_;
   std::vector<CpuWait> host_waits_;  // since the last op of the compute stream
+  // The kernels of other streams than the compute stream, by begin. Only captures have any.
+  std::multimap<double, const AccountOp*> side_kernels_;
   // By block and op: the passed stretches that began there, minus those that ended before it.
   std::vector<std::vector<std::int32_t>> skips_;
   TimeByCause time_;

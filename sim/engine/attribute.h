@@ -36,7 +36,8 @@ struct RankAccount {
 /// Idle time of the compute stream is charged to what ended last before its next op could start:
 /// the op whose event it awaited, by the report line of its channel, or the CPU. Where the awaited
 /// op itself had to wait, for the CPU or for an op of another kind, that part is theirs; where the
-/// CPU was waiting for a stream, that part is the stream's.
+/// CPU was waiting for a stream, that part is the stream's. Waiting for kernels of other streams
+/// counts as their compute time.
 RankAccount attribute(const WalkedRank& rank, double step_time);
 /// Returns the same up to rounding, and the spans. It is several times slower.
 RankAccount attribute_op_by_op(const WalkedRank& rank, double step_time);
