@@ -132,6 +132,34 @@ TEST(KernelPace, MemoryBoundKernelsLoseBandwidthAndProductsLoseSms) {
   EXPECT_EQ(KernelRates(round_costs()).slowing_channels(beside(10)), kNoChannels);
 }
 
+TEST(KernelPace, AnExchangeBetweenSitesHoldsNoSmsWhateverItsReportKey) {
+  // A shared cluster gives every channel the name of its job as the report key.
+  const KernelRates rates(round_costs(slowing_stack()));
+  EXPECT_EQ(rates.products.at({"sites", ChannelKind::kGroup, {}, "job", "job"}), 1.0);
+  EXPECT_EQ(rates.products.at({"site 1/0 places on", ChannelKind::kSend, {}, "job", "job"}), 1.0);
+  EXPECT_EQ(rates.products.at({"data", ChannelKind::kGroup, {}, "sites", "sites"}), 0.75);
+}
+
+TEST(SideStreams, WaitingForTheirKernelsIsComputeTime) {
+  // Kernels of 10 and 7 us run on a side stream, the first 4 us beside the compute stream, whose
+  // last kernel waits for them: 17 + 5 = 22 us, in all of which a kernel runs.
+  ProgramBuilder builder("rank", 1);
+  const EventId done = builder.event("done");
+  builder.call(builder.begin_block("block"), 0);
+  builder.compute(gemm_us(10), {}, {});
+  builder.compute(gemm_us(7), {}, {}, {.waits_for = {}, .signals = done});
+  builder.compute(gemm_us(4), {}, {});
+  builder.compute(gemm_us(5), {}, {}, {.waits_for = {done}});
+  Job job;
+  job.programs = {std::move(builder).finish()};
+  job.ranks = {place(0)};
+  for (const int op : {0, 1}) job.programs[0].blocks[0].ops[op].stream = Stream::kData;
+  const Simulation result = run(job, silent_cpu());
+  EXPECT_NEAR(in_us(result.step_time), 22, 1e-9);
+  EXPECT_NEAR(in_us(result.ranks[0].time.compute), 22, 1e-9);
+  EXPECT_NEAR(in_us(result.ranks[0].time.wait_host), 0, 1e-9);
+}
+
 TEST(KernelPace, AStackThatLeavesNoSmsIsRefused) {
   StackProfile stack = silent_cpu();
   stack.collective_sms = 100;
