@@ -34,4 +34,19 @@ inline std::string micros(std::int64_t nanoseconds) {
   return text;
 }
 
+/// Returns the fields of a metadata event for a process, or for its `track` unless that is -1.
+inline std::string metadata_fields(const std::string& key, const std::string& value,
+                                   std::int64_t process, int track) {
+  return std::string(R"("ph":"M","name":")") + (track < 0 ? "process_" : "thread_") + key +
+         "\",\"pid\":" + std::to_string(process) +
+         (track < 0 ? "" : ",\"tid\":" + std::to_string(track)) + ",\"args\":{\"" + key +
+         "\":" + value + "}";
+}
+inline std::string name_fields(std::int64_t process, std::string_view name, int track = -1) {
+  return metadata_fields("name", json_quoted(name), process, track);
+}
+inline std::string sort_index_fields(std::int64_t process, std::int64_t index, int track = -1) {
+  return metadata_fields("sort_index", std::to_string(index), process, track);
+}
+
 }  // namespace stepcast

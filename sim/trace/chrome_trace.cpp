@@ -16,9 +16,6 @@
 namespace stepcast {
 namespace {
 
-constexpr std::string_view kPhaseNames[] = {"forward",       "backward",  "recompute",
-                                            "gradient_sync", "optimizer", "other"};
-
 /// Whole nanoseconds: ends are rounded and not lengths, so that slices that follow each other never
 /// overlap.
 std::int64_t nanoseconds(Seconds time) { return std::llround(time.value() * 1e9); }
@@ -53,9 +50,11 @@ struct Draw {
   Drawing operator()(const auto&) const { return {}; }
 };
 
-/// Tracks of passes, beyond all streams that programs have. Readers of slices don't see them: they
-/// are begins and ends.
-constexpr int kForwardTrack = kMaxStreams - 2, kBackwardTrack = kMaxStreams - 1;
+/// Returns the track of forward passes; that of backward passes follows it. Both are beyond the
+/// program's streams. Readers of slices don't see them: they are begins and ends.
+int forward_track(const Program& program) {
+  return std::max(kMaxStreams - 2, static_cast<int>(program.streams.size()));
+}
 
 /// Kernels in a row that belong together.
 struct Stretch {
@@ -106,22 +105,21 @@ struct DrawnProgram {
   std::vector<const DrawnOp*> calls;  ///< the ops of each call's block
 };
 
-int pass_track_of(const Op& op) {
+int pass_track_of(const Program& program, const Op& op) {
   if (op.stream != Stream::kCompute || !std::holds_alternative<Compute>(op.what)) return -1;
   const Phase phase = op.origin.phase;
-  if (phase == Phase::kForward) return kForwardTrack;
-  return phase == Phase::kBackward || phase == Phase::kRecompute ? kBackwardTrack : -1;
+  if (phase == Phase::kForward) return forward_track(program);
+  return phase == Phase::kBackward || phase == Phase::kRecompute ? forward_track(program) + 1 : -1;
 }
 
 DrawnOp drawn(const Program& program, const Op& op) {
-  DrawnOp result{.op = &op, .pass_track = pass_track_of(op)};
+  DrawnOp result{.op = &op, .pass_track = pass_track_of(program, op)};
   const Drawing drawing = std::visit(Draw{program}, op.what);
   if (drawing.name.empty()) return result;
   result.head = "{\"ph\":\"X\",\"name\":" + json_quoted(drawing.name) +
                 ",\"cat\":" + json_quoted(drawing.category) + ",";
   result.middle =
-      ",\"args\":{\"phase\":" + json_quoted(kPhaseNames[static_cast<int>(op.origin.phase)]) +
-      ",\"microbatch\":";
+      ",\"args\":{\"phase\":" + json_quoted(name_of(op.origin.phase)) + ",\"microbatch\":";
   if (op.origin.layer >= 0) result.tail = ",\"layer\":" + std::to_string(op.origin.layer);
   result.tail += drawing.arguments + "}}";
   return result;
@@ -188,40 +186,29 @@ class Writer {
   }
 
   void name_tracks() {
-    std::set<std::pair<Rank, Stream>> tracks;
-    std::set<std::pair<Rank, int>> passes;
     for (const auto& [rank, spans] : ranks_) {
+      const Program& program = program_of(rank);
       const DrawnOp* const* const ops = ops_by_call(rank);
-      std::uint32_t pass_tracks = 0, streams = 0;  // as bits
+      std::uint64_t used = 0;  // the tracks, as bits
       for (const Span& span : spans) {
         const DrawnOp& op = ops[span.call][span.op];
-        if (op.pass_track >= 0) pass_tracks |= 1u << op.pass_track;
-        streams |= 1u << static_cast<int>(op.op->stream);
+        if (op.pass_track >= 0) used |= std::uint64_t{1} << op.pass_track;
+        used |= std::uint64_t{1} << static_cast<int>(op.op->stream);
       }
-      if (outlined_.contains(rank)) streams = 0;
-      for (int track = 0; track < kMaxStreams; ++track) {
-        if (pass_tracks >> track & 1) passes.emplace(rank, track);
-        if (streams >> track & 1) tracks.emplace(rank, static_cast<Stream>(track));
+      event(name_fields(rank, "rank " + std::to_string(rank) + ", " + program.name));
+      event(sort_index_fields(rank, rank));
+      for (int pass = 0; pass < 2; ++pass) {
+        const int track = forward_track(program) + pass;
+        if (!(used >> track & 1)) continue;
+        event(name_fields(rank, pass == 0 ? "forward" : "backward", track));
+        event(sort_index_fields(rank, pass - 2, track));
       }
-      const std::string pid = "\"pid\":" + std::to_string(rank);
-      const std::string name = "rank " + std::to_string(rank) + ", " + program_of(rank).name;
-      event("\"ph\":\"M\",\"name\":\"process_name\"," + pid +
-            ",\"args\":{\"name\":" + json_quoted(name) + "}");
-      event("\"ph\":\"M\",\"name\":\"process_sort_index\"," + pid +
-            ",\"args\":{\"sort_index\":" + std::to_string(rank) + "}");
+      if (outlined_.contains(rank)) continue;
+      for (int track = 0; const StreamRow& stream : program.streams) {
+        if (used >> track & 1) event(name_fields(rank, stream.track, track));
+        ++track;
+      }
     }
-    for (const auto& [rank, track] : passes) {
-      const std::string place =
-          ",\"pid\":" + std::to_string(rank) + ",\"tid\":" + std::to_string(track);
-      event("\"ph\":\"M\",\"name\":\"thread_name\"" + place + ",\"args\":{\"name\":" +
-            json_quoted(track == kForwardTrack ? "forward" : "backward") + "}");
-      event("\"ph\":\"M\",\"name\":\"thread_sort_index\"" + place +
-            ",\"args\":{\"sort_index\":" + std::to_string(track - kMaxStreams) + "}");
-    }
-    for (const auto& [rank, stream] : tracks)
-      event("\"ph\":\"M\",\"name\":\"thread_name\"," + place(rank, stream) +
-            ",\"args\":{\"name\":" +
-            json_quoted(program_of(rank).streams[static_cast<std::size_t>(stream)].track) + "}");
   }
 
   /// Begins a bar with this name on a track of passes, or ends one if there is no name.
@@ -311,23 +298,23 @@ class Writer {
           "," + place(end.rank, end.stream) + ",\"ts\":" + micros(end.at));
   }
 
-  /// Live memory at the end of each call, at the time of the call's last span.
+  /// Live memory after each call, at the time when the compute stream has finished it. Memory is
+  /// allocated in issue order, so a transfer that outlasts later calls must not delay the sample.
   void memory_counters(const std::vector<std::vector<Bytes>>& memory_by_program) {
-    std::map<std::pair<Rank, std::uint32_t>, Seconds> ends;
     for (const auto& [rank, spans] : ranks_) {
-      std::vector<Seconds*> end_of(program_of(rank).calls.size());
+      const DrawnOp* const* const ops = ops_by_call(rank);
+      std::map<std::uint32_t, Seconds> ends;  // by call
       for (const Span& span : spans) {
-        Seconds*& end = end_of[span.call];
-        if (!end) end = &ends[{rank, span.call}];
-        *end = std::max(*end, span.end);
+        Seconds& end = ends[span.call];
+        if (ops[span.call][span.op].op->stream == Stream::kCompute) end = std::max(end, span.end);
       }
-    }
-    for (const auto& [key, end] : ends) {
-      const auto& [rank, call] = key;
-      const Bytes live = memory_by_program[job_.ranks[rank].program][call];
-      event("\"ph\":\"C\",\"name\":\"memory\",\"pid\":" + std::to_string(rank) +
-            ",\"ts\":" + micros(nanoseconds(end)) +
-            ",\"args\":{\"bytes\":" + std::to_string(live.value()) + "}");
+      for (Seconds now; const auto& [call, end] : ends) {
+        now = std::max(now, end);
+        const Bytes live = memory_by_program[job_.ranks[rank].program][call];
+        event("\"ph\":\"C\",\"name\":\"memory\",\"pid\":" + std::to_string(rank) +
+              ",\"ts\":" + micros(nanoseconds(now)) +
+              ",\"args\":{\"bytes\":" + std::to_string(live.value()) + "}");
+      }
     }
   }
 

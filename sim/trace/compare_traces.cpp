@@ -48,9 +48,11 @@ class Parts {
   std::vector<TracedPart> parts_;
 };
 
-std::string_view report_class(const std::string& kernel) {
+/// A captured kernel is named after its operator, and only its detail begins with its kind.
+std::string_view report_class(const TraceLabel& label) {
+  const std::string_view kind = std::string_view(label.detail).substr(0, label.detail.find('('));
   for (const KernelInfo& row : all_kernel_rows())
-    if (row.name == kernel) return row.report_class;
+    if (row.name == kind) return row.report_class;
   return "other";
 }
 
@@ -145,7 +147,7 @@ class Comparer {
         continue;
       }
       phases_.add(label.phase, time, is_a);
-      classes_.add(report_class(label.name), time, is_a);
+      classes_.add(report_class(label), time, is_a);
       kernels_.add(label.detail, time, is_a);
     }
     charge(rank, streams, idle_from, trace.end(), is_a);

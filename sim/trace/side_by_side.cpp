@@ -32,16 +32,12 @@ class PairWriter {
   }
 
   void process_names(std::int64_t process, const std::string& name, const TracedRank& rank) {
-    const std::string pid = ",\"pid\":" + std::to_string(process);
-    event("\"ph\":\"M\",\"name\":\"process_name\"" + pid +
-          ",\"args\":{\"name\":" + json_quoted(name) + "}");
-    event("\"ph\":\"M\",\"name\":\"process_sort_index\"" + pid +
-          ",\"args\":{\"sort_index\":" + std::to_string(process) + "}");
+    event(name_fields(process, name));
+    event(sort_index_fields(process, process));
     std::set<std::size_t> streams;
     for (const TraceSlice& slice : rank.slices) streams.insert(slice.stream);
     for (const std::size_t stream : streams)
-      event("\"ph\":\"M\",\"name\":\"thread_name\"" + pid + ",\"tid\":" + std::to_string(stream) +
-            ",\"args\":{\"name\":" + json_quoted(rank.tracks[stream].name) + "}");
+      event(name_fields(process, rank.tracks[stream].name, static_cast<int>(stream)));
   }
 
   void slice(const TraceLabel& label, const TraceSlice& slice, std::int64_t process,

@@ -124,7 +124,7 @@ class Reader {
     rank.rank = integer(event, "pid", kMaxTracedRanks);
     if (of == "process_name")
       rank.name = text(*arguments, "name");
-    else
+    else if (integer(event, "tid", kMaxStreams + 1) < kMaxStreams)  // Two more may show passes.
       rank.tracks[stream_of(event)] = track_named(text(*arguments, "name"));
   }
 

@@ -172,10 +172,18 @@ TEST(ChromeTrace, MemoryIsACounterAtTheEndOfEachCall) {
   const std::vector<JsonValue> counters =
       events(chrome_trace(two_stages(), pipeline(), memory), "C");
   ASSERT_EQ(counters.size(), 4u);
-  EXPECT_EQ(number(counters[0], "ts"), 2.5);  // rank 0, call 0: its send ends last
+  EXPECT_EQ(number(counters[0], "ts"), 1.0);  // The kernel ends at 1 us, its send at 2.5.
   EXPECT_EQ(number(*counters[0].member("args"), "bytes"), 512);
-  EXPECT_EQ(number(counters[1], "ts"), 4.0);
+  EXPECT_EQ(number(counters[1], "ts"), 2.0);
   EXPECT_EQ(number(*counters[3].member("args"), "bytes"), 2);
+}
+
+TEST(ChromeTrace, PassesShareNoTrackWithAStream) {
+  Job job = two_stages();
+  job.programs[0].streams.resize(kMaxStreams, {"side", "side"});
+  const std::string text = chrome_trace(job, pipeline(), {});
+  EXPECT_EQ(number(events(text, "B").front(), "tid"), kMaxStreams);
+  EXPECT_EQ(parse_trace(text, "many streams").ranks.size(), 2u);
 }
 
 TEST(ChromeTrace, AnEmptyTraceIsStillADocument) {

@@ -90,6 +90,13 @@ TEST_F(CompareTraces, ReadsBackWhatASliceSays) {
   EXPECT_EQ(file.end(), 6000);
 }
 
+TEST_F(CompareTraces, ACapturedOperatorHasTheClassOfItsKernel) {
+  const TraceFile captured = read(
+      slice(0, "aten.addmm", "kernel", 0, 10, R"x("kernel":"gemm_forward(m=8, n=8, k=8, fp32)")x"));
+  EXPECT_EQ(compare_traces(captured, captured).classes.at(0).name,
+            info(KernelKind::kGemmForward).report_class);
+}
+
 TEST_F(CompareTraces, GapsGoToWhatEndedLastAndTheRestToTheCpu) {
   // A: kernel 0..10, all-reduce 8..14, CPU until 15, kernel 15..20: 4 us of it exposed, 1 us CPU.
   const TraceFile a = read(kernel(0, 10) + all_reduce(1, 8, 6) + kernel(15, 5), "a.json");
