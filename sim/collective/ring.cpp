@@ -4,33 +4,17 @@
 namespace stepcast {
 namespace {
 
-/// rank - back, modulo ranks.
-std::uint32_t before(std::uint32_t rank, std::uint32_t back, std::uint32_t ranks) {
-  return (rank + ranks - back % ranks) % ranks;
-}
-
-/// Chunk c starts on rank c; at step s of the round, rank r passes chunk r - s on.
-void gather_round(CollectiveSchedule& schedule, std::uint32_t first_step) {
-  const std::uint32_t ranks = schedule.ranks;
+/// Appends one round. In a gather, chunk c starts on rank c: at step s, rank r passes chunk r - s
+/// on. In a reduction, the sum for rank c starts on rank c + 1, so rank r passes chunk r - s - 1.
+void add_ring_round(CollectiveSchedule& schedule, bool reduce) {
+  const std::uint32_t ranks = schedule.ranks, first_step = num_steps(schedule);
   for (std::uint32_t step = 0; step + 1 < ranks; ++step)
     for (std::uint32_t rank = 0; rank < ranks; ++rank)
       schedule.transfers.push_back({.step = first_step + step,
                                     .from = rank,
                                     .to = (rank + 1) % ranks,
-                                    .chunk = before(rank, step, ranks)});
-}
-
-/// The sum for rank c starts on rank c + 1 and reaches c after a round: at step s, rank r passes
-/// chunk r - s - 1 on.
-void reduce_round(CollectiveSchedule& schedule) {
-  const std::uint32_t ranks = schedule.ranks;
-  for (std::uint32_t step = 0; step + 1 < ranks; ++step)
-    for (std::uint32_t rank = 0; rank < ranks; ++rank)
-      schedule.transfers.push_back({.step = step,
-                                    .from = rank,
-                                    .to = (rank + 1) % ranks,
-                                    .chunk = before(rank, step + 1, ranks),
-                                    .reduce = true});
+                                    .chunk = (rank + ranks - step - (reduce ? 1 : 0)) % ranks,
+                                    .reduce = reduce});
 }
 
 CollectiveSchedule empty_schedule(CollectiveKind kind, std::uint32_t ranks, std::uint32_t chunks) {
@@ -56,21 +40,21 @@ void pipeline(CollectiveSchedule& schedule, std::uint32_t first, bool reduce) {
 /// (n-1) steps of S/n each way: (n-1) (latency + S / (n bandwidth))  [Thakur et al. 2005].
 CollectiveSchedule ring_all_gather(std::uint32_t ranks) {
   CollectiveSchedule schedule = empty_schedule(CollectiveKind::kAllGather, ranks, ranks);
-  gather_round(schedule, 0);
+  add_ring_round(schedule, /*reduce=*/false);
   return schedule;
 }
 
 CollectiveSchedule ring_reduce_scatter(std::uint32_t ranks) {
   CollectiveSchedule schedule = empty_schedule(CollectiveKind::kReduceScatter, ranks, ranks);
-  reduce_round(schedule);
+  add_ring_round(schedule, /*reduce=*/true);
   return schedule;
 }
 
 /// Twice that: 2 (n-1) (latency + S / (n bandwidth))  [Patarasuk and Yuan 2009].
 CollectiveSchedule ring_all_reduce(std::uint32_t ranks) {
   CollectiveSchedule schedule = empty_schedule(CollectiveKind::kAllReduce, ranks, ranks);
-  reduce_round(schedule);
-  gather_round(schedule, ranks - 1);
+  add_ring_round(schedule, /*reduce=*/true);
+  add_ring_round(schedule, /*reduce=*/false);
   return schedule;
 }
 
