@@ -319,7 +319,7 @@ class Accountant {
   std::array<Cause, kMaxChannels> causes_{};  // by channel
   std::vector<Activity> slots_;
   std::vector<CpuWait> host_waits_;  // since the last op of the compute stream
-  // The kernels of other streams than the compute stream, by begin. Only captures have any.
+  // The kernels of other streams than the compute stream, by begin. Plans have none.
   std::multimap<double, const AccountOp*> side_kernels_;
   // By block and op: the passed stretches that began there, minus those that ended before it.
   std::vector<std::vector<std::int32_t>> skips_;
