@@ -3,6 +3,7 @@
 
 #include <string>
 
+#include "sim/memory/memory.h"
 #include "sim/plan/step_flops.h"
 #include "sim/stepcast.h"
 
@@ -70,6 +71,30 @@ TEST(Dpo, SwitchesAdaptersOffInsteadOfHoldingACopy) {
               resident_bytes(next_token(lora, zero_stage), BufferCategory::kParameters));
   // The reference's forward pass is a third of full training.
   EXPECT_DOUBLE_EQ(flops(dpo(lora)), flops(next_token(lora)) + flops(next_token()) / 3);
+}
+
+// The expected values are the allocator's peaks in the loss code of TRL 1.7 and of LLaMA-Factory,
+// measured by torch.profiler on real CPU tensors. Fake tensors would not do: under a dispatch mode,
+// autograd copies gradients that it otherwise updates in place.
+TEST(Dpo, HoldsAsManyCopiesOfTheLogitsAsItsTrainer) {
+  const auto bytes_per_logit = [](const std::string& switches, const std::string& more = "") {
+    Scenario scenario = parse_scenario(
+        R"({"model": "tiny-llama", "topology": "h100", "stack": {"like": "transformers")" +
+            switches + R"(}, "plan": {"micro_batch_size": 256},
+            "training": {"seq_len": 512, "global_batch_size": 256, "objective": "dpo")" +
+            more + "}}",
+        Library{STEPCAST_SOURCE_DIR});
+    scenario.model.vocab_size = 1 << 18;  // The logits are nearly all of the memory.
+    const Bytes peak = walk_memory(build_timed_programs(scenario).programs.front()).total;
+    return static_cast<double>(peak.value()) / (2.0 * 256 * 512 * (1 << 18));
+  };
+  // TRL: three fp32 tensors in either pass.
+  EXPECT_NEAR(bytes_per_logit(""), 3 * 4, 0.1);
+  EXPECT_NEAR(bytes_per_logit("", kPrecomputed), 3 * 4, 0.1);
+  // LLaMA-Factory: five in the reference's log_softmax, and three in the backward pass.
+  const std::string casts = R"(, "dpo_casts_logits": true)";
+  EXPECT_NEAR(bytes_per_logit(casts), 5 * 4, 0.1);
+  EXPECT_NEAR(bytes_per_logit(casts, kPrecomputed), 3 * 4, 0.1);
 }
 
 TEST(Dpo, IsGradedAssumedWithAWiderInterval) {

@@ -100,11 +100,11 @@ bool is_trl_dpo(const LocalShape& shape) {
 }
 
 /// In eager PyTorch, the backward pass of nll_loss fills a gradient of all log-probabilities, and
-/// that of DTensor's loss_parallel needs one more fp32 tensor of this size. So does TRL's DPO,
-/// which adds the gradients of a gather and of a logsumexp.
+/// that of DTensor's loss_parallel needs one more fp32 tensor of this size. TRL's DPO has no
+/// nll_loss, but as many tensors: the logits, and the gradients of a logsumexp and of a gather.
 void add_eager_temporaries(GraphBuilder& graph, Operator& op, std::int64_t logits) {
   const LocalShape& shape = graph.shape();
-  const bool needs_two = (shape.tp > 1 && shape.traits.dtensor) || is_trl_dpo(shape);
+  const bool needs_two = shape.tp > 1 && shape.traits.dtensor;
   const std::int64_t elements = logits * (needs_two ? 2 : 1);
   const TensorId filled = op.inner.emplace_back(
       graph.tensor("head.log_probabilities.gradient", elements, Dtype::kFp32));
@@ -113,11 +113,18 @@ void add_eager_temporaries(GraphBuilder& graph, Operator& op, std::int64_t logit
                                      {absent(), value(filled, Layout::dense(1, elements))}));
 }
 
-/// With 16-bit logits, TRL's DPO ends its forward pass with four 16-bit tensors: the logits of both
-/// models, the log-probabilities, and the copy from which it computes the entropy. The loss `op`
-/// has three quarters of that memory in its logits and probabilities; this adds the rest.
-void add_reference_logits(GraphBuilder& graph, Operator& op, std::int64_t logits) {
-  const TensorId copy = op.inner.emplace_back(graph.activation("head.reference_logits", logits));
+/// DPO trainers run the reference model while they hold the policy's logits, whereas the program
+/// runs it first. Adds the memory that their forward pass needs beyond the logits and the fp32
+/// probabilities of the loss `op`. At its peak, that pass holds:
+/// - TRL in fp32: the logits of both models, and the copy from which it computes the entropy.
+/// - TRL in 16 bits: these three and the policy's log-probabilities, or 8 bytes per logit.
+/// - LLaMA-Factory: the fp32 logits and log-probabilities of both models, and the contiguous copy
+///   that log_softmax makes of the reference's shifted logits.
+void add_reference_logits(GraphBuilder& graph, Operator& op, std::int64_t logits, bool is_fp32) {
+  const LocalShape& shape = graph.shape();
+  const TensorId copy = op.inner.emplace_back(
+      graph.tensor("head.reference_logits", logits * (shape.traits.dpo_casts_logits ? 3 : 1),
+                   is_fp32 ? Dtype::kFp32 : shape.storage()));
   op.forward.insert(
       op.forward.begin(),
       graph.streaming(KernelKind::kCopy, 1, 0, {absent(), value(copy, Layout::dense(1, 1))}));
@@ -256,8 +263,8 @@ void add_loss(GraphBuilder& graph, TensorId logits, TensorId row_maximum) {
                                           {value(probabilities, all), gradient(logits, all)}));
   }
   if (eager) add_eager_temporaries(graph, op, tokens * columns);
-  if (is_trl_dpo(shape) && shape.preference.runs_reference && !casts && !shape.traits.fused_loss)
-    add_reference_logits(graph, op, tokens * columns);
+  if (is_trl_dpo(shape) && shape.preference.runs_reference && !shape.traits.fused_loss)
+    add_reference_logits(graph, op, tokens * columns, casts);
   if (shape.traits.shifted_logits) add_shifted_logits(graph, op, tokens * columns);
   if (shape.distillation.stored_logits > 0)
     op.backward.insert(op.backward.begin(),

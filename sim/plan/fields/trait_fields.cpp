@@ -190,12 +190,13 @@ constexpr FieldRow<Traits> kTraitFields[] = {
         .affects(kStackSwitch),
     field<&Traits::trl_dpo>(
         "trl_dpo",
-        "DPO is TRL's: under autocast its plain loss holds four fp32 tensors of "
+        "DPO is TRL's: under autocast its plain loss holds three fp32 tensors of "
         "logits, and its reference copy has the dtype of the trained model")
         .affects(kStackSwitch),
     field<&Traits::dpo_casts_logits>(
         "dpo_casts_logits",
-        "With `trl_dpo`, the logits are cast to fp32 without autocast too, as in LLaMA-Factory")
+        "With `trl_dpo`, the logits are cast to fp32 without autocast too, and the reference's "
+        "pass holds five such tensors, as in LLaMA-Factory")
         .affects(kStackSwitch),
     field<&Traits::fsdp_reduces_in_16_bits>(
         "fsdp_reduces_in_16_bits",
