@@ -174,8 +174,10 @@ bool stores_fp32_weights(const Step& step) {
          (!shards_optimizer && ends_in_text_decoder(step.model) && !step.holds_scaled_weights());
 }
 
-/// Autograd adds the two gradients of a tied table out of place, and under autocast they are in
-/// fp32. DTensor computes the gradient of the whole table on every rank, and then keeps its shard.
+/// Autograd adds the two gradients of a tied table out of place, because the head's is a transposed
+/// view. The sum over the chunks of TRL's loss is no view, so the embedding's gradient is added to
+/// it in place. Under autocast, the gradients are in fp32. DTensor computes the gradient of the
+/// whole table on every rank, and then keeps its shard.
 std::int64_t embedding_temporaries_of(const Step& step) {
   if (!ends_in_text_decoder(step.model)) return 0;
   const std::int64_t width = step.autocasts() ? 2 : 1;
@@ -183,7 +185,8 @@ std::int64_t embedding_temporaries_of(const Step& step) {
   // Megatron-Core fuses the accumulation of every gradient but the embedding's.
   if (step.traits.megatron_core && !step.adds_gradients()) ++count;
   if (!step.traits.set_grads_to_none) return count;
-  if (step.model.tied_embeddings && step.plan.pp == 1) count += 2 * width;
+  if (step.model.tied_embeddings && step.plan.pp == 1)
+    count += (step.shape.checkpoints_loss ? 1 : 2) * width;
   return count + (step.adds_gradients() ? width - 1 : 0);
 }
 

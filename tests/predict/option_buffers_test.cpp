@@ -602,6 +602,17 @@ TEST(OptionPairs, ATiedHeadIsTrainedWithItsEmbedding) {
             6 * kVocabulary * 2048);
 }
 
+// With real CPU tensors in bf16, the embedding's backward pass peaks at 6 bytes per tied weight
+// after the plain loss, and at 4 after TRL's chunked loss. Two of them are the weight's gradient.
+TEST(OptionPairs, ATiedGradientIsAddedInPlaceAfterTrlsChunks) {
+  const JobCase input{.model = "llama3.2-1b", .stack = "transformers", .plan = kZero3};
+  const auto bytes = [&](const char* training) {
+    return bytes_of_buffers(input.with_training(training), "dense_gradients");
+  };
+  EXPECT_EQ(bytes(R"("loss": "plain")"), (6 - 2) * kVocabulary * 2048);
+  EXPECT_EQ(bytes(R"("loss": "chunked_nll")"), (4 - 2) * kVocabulary * 2048);
+}
+
 // ZeRO++ runs under DeepSpeed, which has none of FSDP2's staging buffers.
 TEST(OptionPairs, AReferenceModelRunsInTheFrameworkOfItsPolicy) {
   const JobCase input{.stack = "transformers", .plan = kZero3, .training = R"("objective": "dpo")"};
