@@ -67,8 +67,9 @@ void read_generations(Fields& fields, Problems& problems, NetworkProfile& profil
       const bool required = field.key == "intra_efficiency";
       if (!field.by_generation || (!required && !row.has(field.key))) continue;
       const double value = read_field(row, field, required, 0);
-      // In the profile of one machine, the table supplies only what the top level omits.
-      if (profile.intra_efficiency > 0 && fields.has(field.key)) continue;
+      // The table supplies only what the top level omits. An intra_efficiency of 0 counts as
+      // omitted.
+      if (required ? profile.intra_efficiency > 0 : fields.has(field.key)) continue;
       if (required && value == 0 && row.has(field.key)) row.reject(field.key, "must be above 0");
       generation.values.emplace_back(field.key, value);
     }

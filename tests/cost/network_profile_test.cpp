@@ -133,6 +133,13 @@ TEST(ForGeneration, ATopLevelEfficiencyKeepsTheRestOfTheRow) {
   EXPECT_EQ(for_generation(profile, "hopper").nvls_efficiency, 0.6);
 }
 
+TEST(ForGeneration, ATopLevelConstantOverridesTheRow) {
+  const NetworkProfile profile = read(profile_text(R"("nvls_efficiency": 0,
+      "generations": {"hopper": {"intra_efficiency": 0.8, "nvls_efficiency": 0.6}},)"));
+  EXPECT_EQ(for_generation(profile, "hopper").nvls_efficiency, 0);
+  EXPECT_EQ(for_generation(profile, "hopper").intra_efficiency, 0.8);
+}
+
 TEST(ReadNetworkProfile, RejectsAGenerationWithoutBandwidth) {
   EXPECT_NE(first_problem(profile_text(R"("generations": {"hopper": {"intra_efficiency": 0}},)")),
             "");
