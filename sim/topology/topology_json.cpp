@@ -76,9 +76,9 @@ void assume_slots(Node& node, const Device& device) {
   if (node.nics < 1 || node.gpus < 1 || node.slot_bandwidth > BytesPerSec{} ||
       pcie == BytesPerSec{} || node.host_link > pcie)
     return;
-  const std::int64_t sharing = std::max<std::int64_t>(1, node.installed_nics() / node.gpus);
-  const BytesPerSec slot =
-      pcie * static_cast<double>(std::max<std::int64_t>(1, node.gpus / node.installed_nics()));
+  const std::int64_t sets = std::gcd(node.installed_nics(), node.gpus);
+  const std::int64_t sharing = node.installed_nics() / sets;
+  const BytesPerSec slot = pcie * static_cast<double>(node.gpus / sets);
   if (node.nic_bandwidth * static_cast<double>(sharing) <= slot) return;
   node.slot_bandwidth = slot;
   node.nics_per_slot = sharing;
@@ -127,8 +127,9 @@ Node read_node(JsonValue value, const Device& device, std::int64_t ranks_per_gpu
   return node;
 }
 
-Device read_named_device(Fields& fields, Problems& problems,
-                         const std::function<JsonDocument(const std::string&)>& find_device) {
+using FindDevice = std::function<JsonDocument(const std::string&)>;
+
+Device read_named_device(Fields& fields, Problems& problems, const FindDevice& find_device) {
   if (const auto own = fields.value().member("device"); own && own->is_object()) {
     fields.child("device");
     return read_device(*own, problems);
@@ -159,8 +160,6 @@ std::string name_of_profile(Fields& fields, std::string_view key,
   }
   return otherwise ? fields.text(key, *otherwise) : fields.text(key);
 }
-
-using FindDevice = std::function<JsonDocument(const std::string&)>;
 
 /// One of `node_groups`; what it does not say about its device is as for the whole cluster.
 NodeGroup read_group(const JsonValue& value, const Topology& topology, Problems& problems,
@@ -201,8 +200,7 @@ void read_nodes(Fields& fields, Problems& problems, Topology& topology,
                 const FindDevice& find_device) {
   if (const auto groups = fields.child("node_groups")) {
     for (const std::string_view key : {"num_nodes", "node"})
-      if (fields.has(key)) fields.reject(key, "cannot be combined with node_groups");
-    fields.child("num_nodes"), fields.child("node");
+      if (fields.child(key)) fields.reject(key, "cannot be combined with node_groups");
     return read_groups(*groups, topology, problems, find_device);
   }
   constexpr IntegerRange kNodes{.min = 1, .max = kMostNodes};
@@ -244,8 +242,7 @@ void read_fabrics(Fields& fields, Problems& problems, Topology& topology,
                   std::span<const NodeGroup> groups) {
   topology.fabric.kind = FabricKind::kSingleSwitch;
   if (fields.child("data_centers")) {
-    if (fields.has("fabric")) fields.reject("fabric", "cannot be combined with data_centers");
-    fields.child("fabric");
+    if (fields.child("fabric")) fields.reject("fabric", "cannot be combined with data_centers");
     return read_data_centers(fields, problems, topology, groups);
   }
   if (fields.child("wan"))
@@ -423,8 +420,7 @@ Seconds read_latency(Fields& fields, std::string_view key) {
   return latency;
 }
 
-Topology read_topology(JsonValue value, Problems& problems,
-                       const std::function<JsonDocument(const std::string&)>& find_device) {
+Topology read_topology(JsonValue value, Problems& problems, const FindDevice& find_device) {
   Fields fields(std::move(value), problems);
   const std::size_t earlier = problems.all().size();
   Topology topology;

@@ -36,6 +36,8 @@ TEST(NicSlots, LimitNicsWithAWarning) {
   const std::string fast = R"("nic_bandwidth": "800 Gb/s")";
   EXPECT_EQ(slot("dgx-h200", fast), std::pair(64e9, true));
   EXPECT_EQ(slot("dgx-h200", R"("nics": 16)"), std::pair(64e9, true));
+  // Three NICs of 50 GB/s share the PCIe links of two GPUs, 2 x 64 GB/s.
+  EXPECT_EQ(slot("dgx-h200", R"("nics": 12)"), std::pair(128e9, true));
   EXPECT_EQ(slot("dgx-h200", fast + R"(, "slot_bandwidth": "128 GB/s")"), std::pair(128e9, false));
   // One NIC may stand for the cards of all GPUs that it serves, or for several on a Grace CPU.
   EXPECT_EQ(slot("dgx-h200", R"("nics": 1, "nic_bandwidth": "3200 Gb/s")"), std::pair(0.0, false));

@@ -4,6 +4,7 @@
 #include <cctype>
 #include <charconv>
 #include <map>
+#include <numeric>
 #include <optional>
 #include <string_view>
 #include <utility>
@@ -118,7 +119,8 @@ class TopologyWarnings {
       add("implausible_bandwidth", path + ".intra_bandwidth",
           "= " + to_text(node.intra_bandwidth) + slot_of(gpu, slot));
     if (node.nics == 0) return;
-    const auto served = std::max<std::int64_t>(1, node.installed_gpus() / node.installed_nics());
+    const auto served =
+        node.installed_gpus() / std::gcd(node.installed_gpus(), node.installed_nics());
     const bool has_usual_slots = node.slot_bandwidth == slot * static_cast<double>(served);
     if (has_usual_slots
             ? node.nic_bandwidth * static_cast<double>(node.nics_per_slot) > node.slot_bandwidth
