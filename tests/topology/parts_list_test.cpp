@@ -154,6 +154,21 @@ TEST(PartsList, MultimodeHasTheReachOfItsSpeed) {
   EXPECT_EQ(network.parts().cables.front().cable.medium, Medium::kSingleMode);
 }
 
+TEST(PartsList, EveryTransceiverReachesAsFarAsItsCable) {
+  // The switch's module reaches 100 m, but the NIC's 400g-sr only 50 m.
+  const DescribedNetwork own{32, kRails, R"("cables": {"nic": {"length": "80 m"}},
+      "parts": [{"name": "sr8", "type": "transceiver", "medium": "multimode", "ports": 2,
+                 "bandwidth": "800 Gb/s", "reach": "100 m", "price": "900 USD"}])"};
+  EXPECT_EQ(own.parts().cables.front().cable.medium, Medium::kSingleMode);
+  // Half a 400g-sr would cost less than a 200g-sr of 299 USD, but only the latter reaches 100 m.
+  const DescribedNetwork quoted{32, kRails, R"("cables": {"nic": {"length": "80 m"}},
+      "switch_ports": 64, "prices": {"400g-sr": "450 USD"})",
+                                8, 200};
+  const PartsList list = quoted.parts();
+  for (const CableEnds& ends : list.cables.front().ends)
+    EXPECT_EQ(ends.transceiver->name, "200g-sr");
+}
+
 TEST(PartsList, TwinPortModulesServeTwoCablesUnlessEndsArePriced) {
   const auto transceivers = [](const std::string& hardware) {
     return DescribedNetwork{32, kRails, hardware}.parts().count(PartType::kTransceiver);

@@ -69,24 +69,34 @@ NetworkPart cable_of(const NetworkHardware& hardware, const LinkNeed& need) {
                                      " cable of the catalog; give your parts other names");
 }
 
+/// The number of links that share a transceiver at either end of a cable.
+struct LinksAtEnds {
+  std::int64_t cage = 1, other = 1;
+};
+
 /// Returns what `link` requires of a copper cable, or of the transceiver in a switch's cage.
 LinkNeed need_at_cage(const LinkNeed& link, Medium medium, std::int64_t links_per_cage) {
   const std::int64_t links = medium == Medium::kCopper ? 1 : links_per_cage;
   return {medium, link.length_m, link.bandwidth * static_cast<double>(links), links};
 }
 
+/// Returns the shorter reach of the parts at the two ends of `link`, in meters.
+double reach_of_ends(const NetworkHardware& hardware, const LinkNeed& link, Medium medium,
+                     LinksAtEnds ends) {
+  return std::min(nearest_link_part(hardware, need_at_cage(link, medium, ends.cage)).reach_m,
+                  nearest_link_part(hardware, need_at_cage(link, medium, ends.other)).reach_m);
+}
+
 /// Chooses a medium that can span the link's length. The candidates are, in order, copper,
 /// multimode fiber and single-mode fiber; those before `first` are skipped. Prefers a medium for
-/// which the catalog has an exact match: a copper cable for one link, or a transceiver for
-/// `links_per_cage` links.
-Medium medium_that_reaches(const NetworkHardware& hardware, const LinkNeed& link,
-                           std::int64_t links_per_cage, Medium first) {
+/// which the catalog has an exact match: a copper cable for one link, or a transceiver for a cage.
+Medium medium_that_reaches(const NetworkHardware& hardware, const LinkNeed& link, LinksAtEnds ends,
+                           Medium first) {
   for (const bool needs_part : {true, false})
     for (const Medium medium : {Medium::kCopper, Medium::kMultimode, Medium::kSingleMode}) {
-      if (medium < first) continue;
-      const LinkNeed need = need_at_cage(link, medium, links_per_cage);
-      const NetworkPart& part = nearest_link_part(hardware, need);
-      if (part.reach_m >= need.length_m && (!needs_part || meets_need(part, need))) return medium;
+      if (medium < first || reach_of_ends(hardware, link, medium, ends) < link.length_m) continue;
+      const LinkNeed need = need_at_cage(link, medium, ends.cage);
+      if (!needs_part || meets_need(nearest_link_part(hardware, need), need)) return medium;
     }
   return Medium::kSingleMode;
 }
@@ -105,19 +115,20 @@ Cabling choose_cable(const NetworkHardware& hardware, CableRun run, BytesPerSec 
   const CableChoice& choice = hardware.cables[static_cast<std::size_t>(run)];
   LinkNeed need{.length_m = choice.length_m, .bandwidth = speed};
   const Medium first = choice.length_m > 0 ? Medium::kCopper : Medium::kMultimode;
+  const bool has_single_port = run == CableRun::kNic && !hardware.twin_port_nics;
+  const LinksAtEnds ends{.cage = links_per_cage, .other = has_single_port ? 1 : links_per_cage};
   need.medium = choice.medium ? *choice.medium
                 : is_near     ? Medium::kCopper
-                              : medium_that_reaches(hardware, need, links_per_cage, first);
+                              : medium_that_reaches(hardware, need, ends, first);
   std::string warning;
-  const LinkNeed at_cage = need_at_cage(need, need.medium, links_per_cage);
-  if (const double reach = nearest_link_part(hardware, at_cage).reach_m; reach < need.length_m) {
+  if (const double reach = reach_of_ends(hardware, need, need.medium, ends);
+      reach < need.length_m) {
     const Medium stated = need.medium;
-    need.medium = medium_that_reaches(hardware, need, links_per_cage, stated);
-    const bool reaches = nearest_link_part(hardware, need).reach_m >= need.length_m;
+    need.medium = medium_that_reaches(hardware, need, ends, stated);
+    const bool reaches = reach_of_ends(hardware, need, need.medium, ends) >= need.length_m;
     warning = "network_hardware.cables." + std::string(name_of(run)) + " is " +
               number_text(need.length_m) + " m long, but " + std::string(name_of(stated)) +
-              " reaches " + number_text(reach) + " m at " + link_speed_text(at_cage.bandwidth) +
-              ". " +
+              " reaches " + number_text(reach) + " m at " + link_speed_text(speed) + ". " +
               (reaches ? "The list has " + std::string(name_of(need.medium)) + " instead."
                        : "No part reaches that far; add one in network_hardware.parts.");
   }
@@ -140,7 +151,7 @@ NetworkPart choose_cable_end(const NetworkHardware& hardware, Medium medium, dou
   const LinkNeed pair{medium, length_m, speed * 2.0, 2};
   const NetworkPart& twin = nearest_link_part(hardware, pair);
   if (single.origin == PriceOrigin::kQuoted || !meets_need(twin, pair) ||
-      twin.price >= single.price * 2.0)
+      twin.price >= single.price * 2.0 || twin.reach_m < std::min(length_m, single.reach_m))
     return single;
   NetworkPart half = twin;
   half.name = "half-" + twin.name;
