@@ -154,6 +154,8 @@ void StageWriter::host_wait(Stream stream) {
 void StageWriter::host_work(HostTask task, std::uint32_t times, std::vector<Compute> kernels) {
   captured_ = false;
   flush();
+  // The op before may have been a captured or chained collective, which leaves nothing to flush.
+  builder_.set_captured(false);
   builder_.host_work(task, times, std::move(kernels));
 }
 

@@ -195,5 +195,25 @@ TEST(Pipeline, TiedEmbeddingsAreReducedBetweenTheEnds) {
   EXPECT_EQ(bytes(2), 4 * words);
 }
 
+// The later chunks of an overlapped collective take no CPU time, but the CPU's next work does.
+TEST(Communication, HostWorkAfterAChainedCollectiveIsNotCaptured) {
+  TinyJob tiny;
+  tiny.plan.tp = 2;
+  tiny.plan.sequence_parallel = true;
+  tiny.plan.tp_overlap = TensorOverlap::kPipelined;
+  tiny.traits.dtensor = true;
+  tiny.traits.fused_norm = false;
+  const Job job = tiny.job();
+  int works = 0, captured = 0;
+  for (const Block& block : job.programs.front().blocks)
+    for (const Op& op : block.ops)
+      if (std::holds_alternative<HostWork>(op.what)) {
+        ++works;
+        captured += op.captured;
+      }
+  EXPECT_GT(works, 0);
+  EXPECT_EQ(captured, 0);
+}
+
 }  // namespace
 }  // namespace stepcast
