@@ -118,9 +118,9 @@ class GraphPiece {
 };
 
 /// Returns the single tensor that the operators [begin, at) pass to later ones, or kNoTensor if
-/// the graph cannot be split before operator `at`.
+/// the graph cannot be split before operator `at`. Without a backward pass, they save nothing.
 TensorId crossing_tensor(const OperatorGraph& whole, const std::vector<Life>& lives,
-                         std::uint32_t begin, std::uint32_t at) {
+                         std::uint32_t begin, std::uint32_t at, bool has_backward) {
   TensorId found = kNoTensor;
   for (TensorId tensor = 0; tensor < lives.size(); ++tensor) {
     const Life& life = lives[tensor];
@@ -128,7 +128,7 @@ TensorId crossing_tensor(const OperatorGraph& whole, const std::vector<Life>& li
     if (found != kNoTensor || life.first < begin) return kNoTensor;
     found = tensor;
   }
-  for (std::uint32_t i = begin; i < at && found != kNoTensor; ++i)
+  for (std::uint32_t i = begin; i < at && found != kNoTensor && has_backward; ++i)
     if (const auto& saved = whole.operators[i].saved;
         std::ranges::find(saved, found) != saved.end())
       return kNoTensor;
@@ -179,7 +179,10 @@ std::vector<OperatorGraph> cut_graph(const OperatorGraph& whole,
     while (++i < stretches.size() && stretches[i].first_operator < count) {
       const Stretch& next = stretches[i];
       const bool empty = next.first_operator == begin;
-      output = empty ? kNoTensor : crossing_tensor(whole, lives, begin, next.first_operator);
+      const bool starts_training =
+          piece.frozen && !next.frozen && std::ranges::all_of(pieces, &OperatorGraph::frozen);
+      output = empty ? kNoTensor
+                     : crossing_tensor(whole, lives, begin, next.first_operator, !starts_training);
       if (output != kNoTensor) {
         end = next.first_operator;
         break;

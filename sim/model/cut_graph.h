@@ -25,8 +25,8 @@ struct Stretch {
 ///
 /// Adjacent ranges are merged if more than one tensor passes between them. They are also merged if
 /// the one tensor is a skip connection, or is read in the backward pass by the operator that
-/// produces it. A merged subgraph has the name of its last range. Throws Error(kInput) if frozen
-/// and trained ranges would be merged.
+/// produces it, unless only frozen ranges precede a trained one there. A merged subgraph has the
+/// name of its last range. Throws Error(kInput) if frozen and trained ranges would be merged.
 std::vector<OperatorGraph> cut_graph(const OperatorGraph& whole,
                                      const std::vector<Stretch>& stretches);
 

@@ -299,5 +299,17 @@ TEST(ComposedModels, SettingsThatCannotApplyAreRejected) {
                Error);
 }
 
+// The last ReLU would save its output, but a frozen backbone has no backward pass.
+TEST(Composition, AFrozenBackboneMayEndInARelu) {
+  const Model model = read(R"({"name": "probe", "parts": {
+      "backbone": {"kind": "convolutions", "image": [3, 32, 32], "frozen": true,
+                   "layers": [{"kind": "convolution", "channels": 8, "window": 3},
+                              {"kind": "basic_block", "count": 2, "channels": 8}]},
+      "classes": {"kind": "classifier", "from": "backbone", "classes": 10}}})");
+  const std::vector<OperatorGraph> pieces = pieces_of(model, {.batch = 1, .seq_len = 1});
+  EXPECT_TRUE(pieces[pieces.size() - 2].frozen);
+  EXPECT_FALSE(pieces.back().frozen);
+}
+
 }  // namespace
 }  // namespace stepcast
