@@ -72,7 +72,7 @@ std::map<std::string, std::string> members_of_box(const Node& node, std::int64_t
   const std::string bridges = bridges_json(node, gpus);
   return {{"gpus", std::to_string(gpus)},
           {"gpus_per_pcie_switch", std::to_string(per_switch)},
-          {"mesh", bridges},
+          {"mesh", bridges.empty() && node.intra == IntraNode::kMesh ? "[]" : bridges},
           {"nvlink_bandwidth",
            bridges.empty() ? "" : number_text(node.nvlink_bandwidth.value() / 1e9, 6) + " GB/s"},
           {"sockets", ""},

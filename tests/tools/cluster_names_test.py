@@ -83,6 +83,9 @@ class ClusterNames(Commands):
         self.assertIn("4 x RTX 3090", answer)
         self.assertIn("2 x RTX 4090", answer)
 
+    def test_a_mesh_may_shrink_to_one_gpu(self) -> None:
+        self.assertIn("1 GPU per node", self.text("topology mi300x-8x400 --gpus-per-node 1"))
+
     def test_nodes_may_have_fewer_gpus(self) -> None:
         for gpu in ("a10", "4090", "h100"):
             flags = f"--topology {gpu} --gpus-per-node 1"
