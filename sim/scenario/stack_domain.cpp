@@ -77,9 +77,12 @@ bool is_earlier(const std::string& generation, const std::vector<std::string>& f
   const auto place = [&](const std::string& name) {
     return std::ranges::find(order, name, &GpuGeneration::name);
   };
-  return place(generation) != order.end() &&
-         std::ranges::all_of(
-             fitted, [&](const std::string& other) { return place(generation) < place(other); });
+  // The order gives the age only within a vendor. Only NVIDIA's GPUs have a compute capability.
+  return std::ranges::all_of(fitted, [&](const std::string& other) {
+    const auto own = place(generation), later = place(other);
+    return own < later && later != order.end() && other != "cpu" &&
+           (own->lowest_capability > 0) == (later->lowest_capability > 0);
+  });
 }
 
 bool has_unfitted_experts(const Scenario& scenario) {

@@ -35,6 +35,15 @@ TEST(StackDomain, PlansThatNoRunHadAreLessSure) {
   EXPECT_EQ(stack_sigma(scenario), kTensorAcrossNodesSigma);
 }
 
+TEST(StackDomain, AnotherVendorsGpuIsNotOlder) {
+  Scenario scenario = fitted_scenario();
+  scenario.topology.device.generation = "hopper";
+  for (const char* fitted : {"cdna3", "cpu"}) {
+    scenario.stack.fitted_generations = {fitted};
+    EXPECT_EQ(stack_sigma(scenario), kCarriedOverSigma) << fitted;
+  }
+}
+
 TEST(StackDomain, OlderGpusRanTheSameSoftwareAndNewerOnesAnother) {
   Scenario scenario = fitted_scenario();
   scenario.topology.device.generation = "volta";
