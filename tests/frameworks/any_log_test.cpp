@@ -181,6 +181,12 @@ TEST(AnyLog, ATypedUnitHasOneUnitOfTime) {
     EXPECT_NO_THROW(typed_figures(text, {}, {})) << text;
 }
 
+TEST(AnyLog, ATypedMemoryIsThePeakOfOneGpu) {
+  for (const char* text : {"400 GiB total", "300 GB/node", "54 GiB remaining"})
+    EXPECT_THROW(typed_figures(text, {}, {}), Error) << text;
+  EXPECT_EQ(typed_figures("54 GB/GPU", {}, {}).peaks.at(0).bytes, 54e9);
+}
+
 TEST(AnyLog, TheLastRunCountsUnlessAnEarlierOneIsFarLonger) {
   for (const auto& [earlier_steps, seconds] : {std::pair(60, 3), {300, 2}}) {
     const LogMeasurement measurement =

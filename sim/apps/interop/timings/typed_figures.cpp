@@ -168,6 +168,11 @@ TypedFigures typed_figures(const std::string& text, const TimedJob& job,
       if (reading.counts == StatedReading::Counts::kMicrobatches)
         unit.span = MeasuredUnit::Span::kMicrobatch;
     }
+    if (unit.measure == Measure::kMemory &&
+        (unit.scope == MeasuredUnit::Scope::kNode || unit.scope == MeasuredUnit::Scope::kTotal ||
+         unit.span == MeasuredUnit::Span::kRemaining))
+      reject_typed(typed,
+                   "is not the peak memory of one GPU; give that, as in \"54 GiB reserved\"");
     if (unit.measure == Measure::kMemory)
       figures.peaks.push_back(
           {std::min(value * unit.scale, kMaxLoggedNumber), unit.memory_kind, quoted_field(typed)});
