@@ -60,6 +60,21 @@ class Vocabulary(Importing):
         self.assertIn('"vocab_size": 140000', self.script("Meta-Llama-3-8B", f"--log {log}").stdout)
 
 
+class EchoedCommand(Importing):
+    STEPS = "".join(f" iteration {step}/ 100 | elapsed time per iteration (ms): 900.0 |\n" for step in range(1, 6))
+    WORDS = (LLAMA_3_8B + "Meta-Llama-3-8B --global-batch-size 8").split()
+
+    def test_the_sentence_after_a_printed_list_is_no_argument(self) -> None:
+        log = f"{self.STEPS}[ERROR] {['python', *self.WORDS[3:]]} exits with return code = -9\n"
+        run = self.run_import(self.write("a.log", log), "--gpus 8")
+        self.assertEqual(run.returncode, 0, run.stderr)
+        self.assertNotIn("exits", run.stdout)
+
+    def test_python_may_have_a_version(self) -> None:
+        log = f"/bin/python3.10 -m torch.distributed.run --nnodes 2 {' '.join(self.WORDS[1:-1])} 16\n{self.STEPS}"
+        self.assertIn('"num_gpus": 16', self.run_import(self.write("a.log", log), "").stdout)
+
+
 class Unsloth(Importing):
     def log(self, text: str, options: str = "") -> Run:
         return self.run_import(self.write("train.log", text), options)

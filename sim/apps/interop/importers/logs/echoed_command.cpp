@@ -13,6 +13,9 @@ namespace {
 /// Python list such as ['python', 'train.py'].
 std::vector<std::string> echoed_words(std::string_view command) {
   const bool is_list = command.find("', '") != std::string_view::npos;
+  // A sentence may follow the list, as in DeepSpeed's "[...] exits with return code = 1".
+  if (const std::size_t end = command.rfind("']"); is_list && end != std::string_view::npos)
+    command = command.substr(0, end + 1);
   std::vector<std::string> words;
   char quote = '\0';
   bool is_in_word = false;
@@ -53,8 +56,10 @@ void EchoedCommand::add(const PlainLine& line) {
     return;
   words.erase(std::find_if(program, words.end(), is_among("| || |& & && ; >* 1>* 2>* &>*")),
               words.end());
-  words.erase(words.begin(), std::find_if(words.begin(), words.end(),
-                                          is_among("*torchrun deepspeed *python *python3 *.py")));
+  words.erase(words.begin(), std::ranges::find_if(words, [](const std::string& word) {
+                return is_listed(word.substr(word.rfind('/') + 1),
+                                 "*torchrun deepspeed *python *python3 python3.* *.py");
+              }));
   if (words.front().ends_with(".py")) words.insert(words.begin(), "python");
   words_ = std::move(words);
 }
