@@ -80,7 +80,7 @@ void require_one_document(std::string_view text, const SettingList& settings) {
     text.remove_prefix(std::min(content.size() + 1, text.size()));
     const std::size_t first = content.find_first_not_of(" \t\r\xef\xbb\xbf");
     if (first == std::string_view::npos || content[first] == '#' || content[0] == '%') continue;
-    if (content.starts_with("---")) {
+    if (content.starts_with("---") || content.starts_with("...")) {
       if (has_content) separator = line;
     } else if (separator > 0) {
       throw Error(ErrorKind::kInput, {{.file = settings.file(),
