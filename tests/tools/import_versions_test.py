@@ -54,6 +54,11 @@ def trl_defaults(scenario: Any) -> tuple[str, str, str]:
 
 
 class Versions(Imports):
+    def test_transformers_decides_whether_sdpa_masks_packed_samples(self) -> None:
+        for version, has_mask in (("4.52", False), ("4.53", True)):
+            scenario = self.imported(SFT + "packing: true\n", "--versions", f"trl==0.19,transformers=={version}")
+            self.assertEqual("dense_document_mask" in scenario["stack"], has_mask, version)
+
     def test_each_release_of_trl_has_its_defaults(self) -> None:
         mixed = SFT.replace("dtype: bfloat16\n", "")
         for version, expected in {"0.18.2": ("fp32", "none", "plain"), "0.19.0": ("bf16", "none", "plain"),
@@ -163,6 +168,10 @@ class DecisiveReleases(Imports):
 
 
 class UnknownWords(Imports):
+    def test_a_yaml_document_after_an_end_marker_is_rejected(self) -> None:
+        self.assertIn("second YAML document", self.run_import(SFT + "...\npacking: true\n").stderr)
+        self.imported(SFT + "...\n")
+
     def test_an_unknown_setting_widens_both_intervals_and_offers_a_capture(self) -> None:
         text = "base_model: Qwen/Qwen2.5-0.5B\nsequence_len: 1024\nbf16: true\ndatasets: [{path: d}]\n"
         self.imported(text, name="run.yml")

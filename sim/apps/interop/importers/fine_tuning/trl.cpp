@@ -148,7 +148,7 @@ bool masks_joined_samples(Config& config, const FineTune& tune) {
          config.word("attn_implementation", "sdpa") == "sdpa" &&
          (flash == nullptr || has_neutral_value(*flash, "false no off 0 sdpa")) &&
          tune.run.plan.cp == 1 && tune.run.stack != "unsloth" &&
-         tune.releases.has(Change::kTrlBf16);
+         tune.releases.has(Change::kPackedMask);
 }
 
 /// Returns the limit of a sample's tokens, or 0 if there is none.

@@ -37,6 +37,7 @@ enum class Change : std::uint8_t {
   kChunkedNll,            ///< SFT computes its loss in chunks.
   kZero3KeepsDtypes,      ///< DeepSpeed's ZeRO-3 no longer casts fp32 adapters to 16 bits.
   kPinnedOffload,         ///< DeepSpeed pins offloaded state by default.
+  kPackedMask,            ///< SDPA gets a mask between the samples of a packed row.
 };
 
 /// A calendar month as the number YYYYMM.
