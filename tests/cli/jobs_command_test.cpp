@@ -86,6 +86,43 @@ TEST(JobsCommand, OneJobAloneIsWhatPredictSays) {
   EXPECT_NE(stepcast_run({"jobs", file}).out.find("one: 1 job on dgx-a100-80g"), std::string::npos);
 }
 
+/// Returns a scenario of `layers` layers on four GPUs, with the further members `more`.
+std::string small_job(int layers, const std::string& more) {
+  return R"({"stack": "torchtitan", "plan": {"dp": 4}, "model": {"like": "llama3-8b", "name": "m)" +
+         std::to_string(layers) + R"(", "num_layers": )" + std::to_string(layers) +
+         R"(}, "training": {"global_batch_size": 4, "seq_len": 1024}, )" + more + "}";
+}
+
+TEST(JobsCommand, ScenariosKeepTheirGpusPerNodeAndTheirWarnings) {
+  const ScratchFolder folder;
+  const std::string spread = folder.write(
+      "a.json", small_job(2, R"("topology": "dgx-h100", "placement": {"gpus_per_node": 2})"));
+  // "h100" is another name of the same cluster.
+  const std::string imported = folder.write(
+      "b.json", small_job(2, R"("topology": "h100", "left_out": [{"what": "a custom loss"}])"));
+  const ProgramRun ran = stepcast_run({"jobs", spread, imported, "--json"});
+  const auto jobs = jobs_of(ran);
+  const ProgramRun alone = stepcast_run({"predict", spread, "--json"});
+  EXPECT_NEAR(number(jobs.at(0), "step_time_alone_s"),
+              number(parse_json(alone.out, "stdout").root(), "step_time_s"), 1e-9);
+  // Four ranks at two per node take two nodes of eight GPUs.
+  EXPECT_EQ(number(jobs.at(1), "first_gpu"), 16);
+  EXPECT_NE(ran.out.find("the import left out a custom loss"), std::string::npos) << ran.out;
+}
+
+TEST(JobsCommand, MeasuredRunsJoinTheStoredOnes) {
+  const ScratchFolder folder;
+  const std::string job = folder.write("a.json", small_job(2, R"("topology": "dgx-h100")"));
+  const std::string saved = folder.path("saved.json");
+  ASSERT_EQ(stepcast_run({"predict", job, "--measured", "0.1s", "-o", saved}).exit_code, 0);
+  const std::string other = folder.write(
+      "b.json", small_job(6, R"("topology": "dgx-h100", "measured": {"step_time": "0.12 s"})"));
+  const auto jobs = jobs_of(stepcast_run({"jobs", saved, job, "--measured", other, "--json"}));
+  const ProgramRun alone = stepcast_run({"predict", saved, "--measured", other, "--json"});
+  EXPECT_NEAR(number(jobs.at(0), "expected_step_time_alone_s"),
+              number(parse_json(alone.out, "stdout").root(), "expected_step_time_s"), 1e-6);
+}
+
 TEST(JobsCommand, WritesATableAndATrace) {
   const ScratchFolder folder;
   const ProgramRun ran = stepcast_run({"jobs", kExample, "--trace", folder.path("t.json")});

@@ -7,7 +7,6 @@
 #include "sim/base/document/table.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/messages/message_json.h"
-#include "sim/base/numerics/arithmetic.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
@@ -124,6 +123,7 @@ UsedProfiles give_profile(const std::string& file, SharedCluster& cluster, const
 std::string shared_cluster_of(const std::vector<std::string>& files, const Library& library) {
   if (files.size() == 1) return files.front();
   const std::string topology = topology_argument({files.front(), {}}, library);
+  const Topology cluster = load_topology(topology, library);
   JsonWriter json;
   json.begin_object();
   json.member("name", "on consecutive nodes");
@@ -134,20 +134,38 @@ std::string shared_cluster_of(const std::vector<std::string>& files, const Libra
   std::int64_t first_gpu = 0;
   for (const std::string& file : files) {
     const Scenario job = load_scenario(file, library);
-    if (topology_argument({file, {}}, library) != topology)
+    if (load_topology(topology_argument({file, {}}, library), library) != cluster)
       throw Error(ErrorKind::kInput, file + ": its topology differs from that of " + files.front() +
                                          "; give all jobs the same one");
     json.begin_object();
     const bool is_repeated = std::ranges::count(files, file) > 1;
     json.member("name", is_repeated ? file + " from GPU " + std::to_string(first_gpu) : file);
     json.member("scenario", file);
-    json.member("first_gpu", first_gpu);
+    // The nodes of the job's own topology have only the GPUs that its placement uses.
+    const std::int64_t used = job.topology.node.gpus;
+    const std::int64_t idle = can_leave_gpus_idle(cluster) ? cluster.node.gpus - used : 0;
+    std::int64_t gpu = 0;
+    json.key("gpus");
+    json.begin_array();
+    for (std::int64_t rank = 0; rank < num_ranks(job); ++rank)
+      json.value(gpu = first_gpu + rank + rank / used * idle);
+    json.end_array();
     json.end_object();
-    first_gpu += divided_up(job.num_gpus, job.topology.node.gpus) * job.topology.node.gpus;
+    first_gpu = 0;
+    for (const NodeGroup& group : cluster.groups_for(gpu + 1))
+      first_gpu += group.num_nodes * group.node.gpus;
   }
   json.end_array();
   json.end_object();
   return json.text();
+}
+
+/// Adds those of `runs` to `stored` that it lacks.
+void add_new_runs(const std::vector<Observation>& runs, std::vector<Observation>& stored) {
+  for (const Observation& run : runs) {
+    const auto is_same = [&](const Observation& held) { return is_same_measured_run(run, held); };
+    if (std::ranges::none_of(stored, is_same)) stored.push_back(run);
+  }
 }
 
 int jobs_command(const JobsArguments& arguments) {
@@ -163,11 +181,12 @@ int jobs_command(const JobsArguments& arguments) {
                                                   .profiles = profiles,
                                                   .readings = arguments.measured_as});
   note_verdicts(measured.judged, notes);
-  if (!measured.runs.empty())
-    for (ClusterJob& job : cluster.jobs) job.scenario.software.measured_runs = measured.runs;
-  if (file)
-    for (ClusterJob& job : cluster.jobs)
-      update_runs(job.scenario.software.measured_runs, {profiles}, library, notes);
+  for (ClusterJob& job : cluster.jobs) {
+    for (const Note& warning : job.scenario.coded_input_warnings)
+      notes.add(note_about_file(job.name, warning));
+    add_new_runs(measured.runs, job.scenario.software.measured_runs);
+    if (file) update_runs(job.scenario.software.measured_runs, {profiles}, library, notes);
+  }
   SimulateOptions options;
   options.folding = arguments.fold ? Folding::kFull : Folding::kOff;
   options.spans = !arguments.trace.empty();
