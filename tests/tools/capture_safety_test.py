@@ -148,6 +148,12 @@ class CapturedAgain(WithOutputsElsewhere):
         self.assertIn("41.6 k parameters", self.captured(self.scenario))
         self.assertNotEqual(tuned().stdout, first.stdout)
 
+    def test_a_switch_keeps_the_file_that_follows_it(self) -> None:
+        self.captured("MODE=train", "sized.py", "--scale", "1", "--amp", "big.yaml")
+        for value, words in ("off", "['big.yaml']"), ("on", "['--amp', 'big.yaml']"):
+            varied = stepcast(self.outputs, "tune", "run.json", "--vary", "MODE=show", "--vary", "amp=" + value)
+            self.assertIn(f"('show', {words})", varied.stderr)
+
     def test_a_signal_ends_all_captures_of_a_search(self) -> None:
         before = tree_of(self.outputs)
         os.mkfifo(self.folder / "waiting")  # A repeated capture hides the script's output, so the script opens this.

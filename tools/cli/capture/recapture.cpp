@@ -10,6 +10,7 @@
 #include "sim/base/file_io.h"
 #include "sim/base/fingerprint.h"
 #include "sim/base/printed.h"
+#include "sim/base/words.h"
 #include "sim/predict/load/load_capture.h"
 #include "sim/workload/recorded_step.h"
 #include "tools/cli/capture/script_traits.h"
@@ -33,6 +34,15 @@ std::string plain_name(std::string_view word) {
 bool is_script_option(const std::string& word) {
   return word.starts_with("--") ||
          (word.starts_with('-') && std::isalpha(static_cast<unsigned char>(word[1])) != 0);
+}
+
+/// Returns whether `next`, the word after an option that is to become `value`, is that option's
+/// present value. A switch may instead be followed by a file or a setting, such as config.yaml.
+bool is_value_to_replace(const std::string& next, const std::string& value) {
+  if (is_script_option(next)) return false;
+  const bool is_operand =
+      next.find_first_of("./=") != std::string::npos && !number_of<double>(next);
+  return !is_operand || (value != "on" && value != "off");
 }
 
 /// Throws Abort if the script's inputs have changed since `file` was captured, since a new record
@@ -91,7 +101,7 @@ UserCommand with_argument(UserCommand command, const std::string& name, const st
   const auto word = std::prev(last.base()), next = last.base();
   if (word->find('=') != std::string::npos)
     set(*word);
-  else if (next != words.end() && !is_script_option(*next))
+  else if (next != words.end() && is_value_to_replace(*next, value))
     *next = value;
   else if (value == "off")
     words.erase(word);
