@@ -10,6 +10,7 @@
 #include "sim/base/output/output_path.h"
 #include "sim/base/plain_text.h"
 #include "sim/frameworks/accelerate_rules.h"
+#include "sim/topology/device_labels.h"
 
 namespace stepcast {
 namespace {
@@ -132,7 +133,7 @@ std::vector<NextMeasurement> possible_measurements(const MeasuredRun& run, bool 
   }
   const std::string samples = unused_file_name("gpus", ".csv");
   offer(
-      on_gpus,
+      on_gpus && vendor_of(run.scenario.topology.device) != "amd",
       {"nvidia_smi",
        spans_nodes ? 5.0 : 2.0,
        spans_nodes ? "Sample the GPUs of each node while the job trains, and concatenate the files"
