@@ -192,6 +192,13 @@ class NothingOutlivesACommand(unittest.TestCase):
                                   input="".join(json.dumps(request) + "\n" for request in requests))
             self.assertEqual([json.loads(line)["exit_code"] for line in done.stdout.splitlines()], [0, 0])
 
+    def test_a_command_does_not_read_the_next_requests(self) -> None:
+        # The second request is longer than the buffer of standard input.
+        requests = [{"arguments": ["predict", "live-tiny-1", "--measured", "-"]}, {"arguments": ["list"]}]
+        done = subprocess.run([PROGRAM, "worker"], cwd=ROOT, capture_output=True, text=True,
+                              input="".join(json.dumps(request) + " " * 100_000 + "\n" for request in requests))
+        self.assertEqual([json.loads(line)["exit_code"] for line in done.stdout.splitlines()], [3, 0])
+
 
 class Warnings(unittest.TestCase):
     def test_reach_json_python_and_the_page(self) -> None:

@@ -1,11 +1,14 @@
 // stepcast worker: runs many commands in one process. Each line of standard input is a request, and
 // each line of standard output is its response.
+#include <fcntl.h>
+#include <unistd.h>
+
 #include <algorithm>
 #include <array>
+#include <cstdio>
 #include <cstdlib>
 #include <exception>
 #include <filesystem>
-#include <iostream>
 #include <string>
 #include <utility>
 #include <vector>
@@ -114,12 +117,30 @@ std::string assumptions_text(const std::vector<Note>& notes) {
   return text;
 }
 
+/// Returns standard input as a new stream, and leaves an empty one in its place. A command that
+/// reads standard input would otherwise consume the next requests, and wait for their end.
+std::FILE* take_standard_input() {
+  std::FILE* const taken = ::fdopen(::fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, STDERR_FILENO + 1), "r");
+  if (taken == nullptr || std::freopen("/dev/null", "r", stdin) == nullptr)
+    throw Error(ErrorKind::kIo, "cannot read requests from standard input");
+  return taken;
+}
+
+/// Reads the next line without its newline. Returns false at the end of `input`.
+bool read_request(std::FILE* input, std::string& line) {
+  line.clear();
+  int letter = 0;
+  while ((letter = std::getc(input)) != EOF && letter != '\n') line += static_cast<char>(letter);
+  return letter != EOF || !line.empty();
+}
+
 int worker_command() {
+  std::FILE* const requests = take_standard_input();
   audience.has_form = std::getenv("STEPCAST_SERVES_PAGE") != nullptr;
   std::error_code gone;
   const std::filesystem::path folder = std::filesystem::current_path(gone);
-  for (std::string line; std::getline(std::cin, line);) {
-    const Answer given = answer(std::move(line), folder);
+  for (std::string line; read_request(requests, line);) {
+    const Answer given = answer(line, folder);
     JsonWriter json(JsonWriter::Layout::kOneLine);
     json.begin_object();
     json.member("exit_code", given.exit_code);
