@@ -2,6 +2,8 @@
 // per microbatch, so all plans use the same microbatch size.
 #include <gtest/gtest.h>
 
+#include <map>
+
 #include "kernels/launch/cpu_launchers.h"
 #include "kernels/runtime/compare/comparison.h"
 #include "kernels/runtime/live/cpu_device.h"
@@ -66,6 +68,18 @@ TEST(Images, TrainUnderEveryPlanAsOnOneRank) {
     ASSERT_EQ(other.size(), one.size()) << c.name;
     for (std::size_t step = 0; step < 6; ++step)
       EXPECT_NEAR(other[step], one[step], 1e-3 * one.front()) << c.name << ", step " << step;
+  }
+}
+
+TEST(Images, NoStripePatternBelongsToTwoClasses) {
+  const StripesTask task(16, 16, 30, 7);
+  std::map<std::vector<bool>, std::int32_t> classes;
+  for (std::int64_t sample = 0; sample < 1000; ++sample) {
+    // With their noise, bright pixels are above 1, and dark ones below 0.
+    std::vector<bool> bright;
+    for (std::int64_t i = 0; i < 256; ++i) bright.push_back(task.number(sample, i) > 0.5);
+    const std::int32_t label = task.token(sample, 1);
+    ASSERT_EQ(classes.emplace(bright, label).first->second, label);
   }
 }
 
