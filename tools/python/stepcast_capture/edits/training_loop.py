@@ -10,8 +10,8 @@ from stepcast_capture.edits.source import (NoPatch, Source, ancestors, called_na
                                            parent_of, variables_in)
 from stepcast_capture.edits.statements import always_assigned
 
-TAKE_ANY_DTYPE = ("backward", "scale", "item", "tolist", "float", "argmax", "size", "shape")
-NEVER_BF16 = ("item", "tolist", "float", "int", "len", "size", "numel", "argmax", "range", "time", "next")
+TAKE_ANY_DTYPE = ("backward", "item", "tolist", "float", "argmax", "size", "shape")
+NEVER_BF16 = ("item", "tolist", "float", "int", "len", "size", "numel", "argmax", "range", "time")
 KEEPS_BF16 = "may keep a bf16 tensor for code that expects fp32"
 # Autocast does not cast the operands of these calls, which fail on bf16 or on mixed dtypes.
 NEED_FP32 = ("numpy", "lerp", "index_add", "index_copy", "masked_scatter", "binary_cross_entropy")
@@ -50,12 +50,23 @@ def _needs_fp32(node: Any) -> bool:
     return called_name(node).rstrip("_") in NEED_FP32 and "float" not in words_in(node)
 
 
+def _takes_any_dtype(node: Any) -> bool:
+    if called_name(node) == "scale":  # GradScaler.scale() keeps the dtype.
+        return _takes_any_dtype(parent_of(node))
+    return (name_of(node) or called_name(node)) in TAKE_ANY_DTYPE
+
+
 def _is_never_bf16(node: Any) -> bool:
     if isinstance(node, ast.BinOp):
         return _is_never_bf16(node.left) and _is_never_bf16(node.right)
-    if called_name(node) in MUTATORS:
-        return all(map(_is_never_bf16, [*node.args, *node.keywords]))
     return isinstance(node, ast.Constant) or called_name(node) in NEVER_BF16
+
+
+def _inserts_no_bf16(call: Any) -> bool:
+    """Returns whether `call` changes a container or an iterator without putting a bf16 tensor into it. Its result may
+    still be such a tensor, as that of pop() may."""
+    return called_name(call) == "next" or \
+        called_name(call) in MUTATORS and all(map(_is_never_bf16, [*call.args, *call.keywords]))
 
 
 def _hides_tensors(program: Program, node: Any) -> bool:
@@ -79,7 +90,7 @@ def _casts_after(source: Source, region: list[Any]) -> list[str]:
         uses = program.uses_of(node) if isinstance(node, ast.Name) else program.mentions(name_of(node))
         return any(use not in inside and type(use) is type(node) and not reads_other_value(use) and
                    (not is_stored(use) or isinstance(parent_of(use), ast.AugAssign)) and
-                   (name_of(parent_of(use)) or called_name(parent_of(use))) not in TAKE_ANY_DTYPE for use in uses)
+                   not _takes_any_dtype(parent_of(use)) for use in uses)
 
     def escapes(node: Any) -> bool:
         """Returns whether a value that goes into `node` may reach other code, or the next step as a running sum."""
@@ -87,7 +98,8 @@ def _casts_after(source: Source, region: list[Any]) -> list[str]:
         while isinstance(holder, (ast.Subscript, ast.Call)):
             holder = holder.func if isinstance(holder, ast.Call) else holder.value
         value = getattr(statement, "value", getattr(statement, "iter", statement))
-        if _is_never_bf16(value) or enclosing(node, ast.comprehension) or getattr(holder, "imported", "") == "numpy":
+        if _is_never_bf16(value) or _inserts_no_bf16(value) and not is_stored(node) or \
+                enclosing(node, ast.comprehension) or getattr(holder, "imported", "") == "numpy":
             return False
         is_own = isinstance(holder, ast.Name) and any(
             is_stored(use) and use in inside and use.lineno < node.lineno for use in program.uses_of(holder))
