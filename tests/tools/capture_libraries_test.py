@@ -3,7 +3,7 @@ import json
 import pathlib
 import subprocess
 
-from captures import FOLDER, GPT, PARAMETERS, PYTHON, InAFolder, environment, main
+from captures import FOLDER, GPT, PARAMETERS, PYTHON, InAFolder, environment, main, stepcast
 from sweeps import SampledTests
 
 SHELL_SCRIPT = f"""set -e
@@ -112,6 +112,14 @@ class Driver(InAFolder):
         self.assertRegex(self.capture("asking.py", 4).done.stderr, r"\nNVIDIA \S*H100.* 4 2 3\n")
 
 
+class Compiler(InAFolder):
+    def test_cxx_may_have_arguments(self) -> None:
+        done = stepcast(self.folder, "capture", "--topology", "h100", "-o", "run.json", "--", PYTHON, "-c",
+                        "import torch", CXX="env false", XDG_CACHE_HOME=str(self.folder / "cache"))
+        if "compil" in done.stderr:  # PyTorch's CUDA build needs no compiler.
+            self.assertIn("env false cannot compile", done.stderr)
+
+
 class Attention(InAFolder):
     def test_sdpa_chooses_and_pads_as_pytorch_does(self) -> None:
         capture = self.capture("attention.py", 1, "--topology", "rtx5090-1")
@@ -195,6 +203,15 @@ class StandIns(InAFolder):
         operators = dict(self.capture("extension.py", 1, "--with", "mine/my_kernels.py,xformers").operators())
         self.assertIn("stand_in.scale", operators)
         self.assertIn("max_q=220", operators["aten._flash_attention_backward"])  # (2 x 300^2 + 4 x 100^2) / 1000
+
+    def test_a_stand_in_has_its_version_in_any_spelling(self) -> None:
+        (self.folder / "My_Kernels.py").write_text("__version__ = '2.5'\n")
+        (self.folder / "asking.py").write_text("from importlib.metadata import version\nprint(version('my-kernels'))\n")
+        self.assertIn("\n2.5\n", self.capture("asking.py", 1, "--with", "My_Kernels.py").done.stderr)
+
+    def test_an_error_that_is_its_own_cause_is_reported(self) -> None:
+        (self.folder / "failing.py").write_text("error = ValueError('no data')\nraise error from error\n")
+        self.assertIn("rank 0 failed: ValueError: no data", self.capture("failing.py", 1).done.stderr)
 
     def test_a_compiled_extension_is_named(self) -> None:
         prefix = pathlib.Path(PYTHON).parents[1]

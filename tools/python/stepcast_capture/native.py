@@ -69,14 +69,15 @@ def _compiled_guard(package: pathlib.Path, roots: list[pathlib.Path], cache: str
     library = pathlib.Path(cache, f"null-guard-{hashlib.sha256(identity).hexdigest()[:16]}.so")
     if library.exists():
         return str(library)
-    compiler = shutil.which(os.environ.get("CXX", "c++"))
-    if compiler is None:
+    compiler = os.environ.get("CXX", "").strip() or "c++"
+    command = [compiler] if shutil.which(compiler) else compiler.split()  # CXX may be "ccache g++".
+    if not shutil.which(command[0]):
         fail("PyTorch's CPU build needs a small library that a C++ compiler builds once; install g++, or use "
              "PyTorch's CUDA build, which needs neither a compiler nor a GPU", UNSUPPORTED)
     say("compiling a small library for this build of PyTorch, once")
     unfinished = library.with_suffix(f".{os.getpid()}")
     places = [flag for root in roots for flag in (f"-I{root}/include", f"-L{root}/lib", f"-Wl,-rpath,{root}/lib")]
-    built = subprocess.run([compiler, "-std=c++20", "-shared", "-fPIC", str(GUARD_SOURCE), "-o", str(unfinished),
+    built = subprocess.run([*command, "-std=c++20", "-shared", "-fPIC", str(GUARD_SOURCE), "-o", str(unfinished),
                             *places, "-lc10", "-ltorch_cpu"], capture_output=True, text=True)
     if built.returncode:
         fail(f"{compiler} cannot compile {GUARD_SOURCE}; use PyTorch's CUDA build:\n{built.stderr[-2000:]}",

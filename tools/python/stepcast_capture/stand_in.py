@@ -69,8 +69,12 @@ def _main_file(path: pathlib.Path) -> pathlib.Path:
 
 def _constant(path: pathlib.Path, name: str, otherwise: str) -> str:
     """Reads the string constant `name` from a stand-in's source text. Importing the file would import PyTorch."""
-    found = re.search(rf'^{name} = "(.*)"', _main_file(path).read_text(), re.M)
+    found = re.search(rf"""^{name} *= *["'](.*?)["']""", _main_file(path).read_text(), re.M)
     return found[1] if found else otherwise
+
+
+def _normalized(distribution: str) -> str:
+    return re.sub(r"[-_.]+", "_", distribution).lower()
 
 
 class _Distribution(importlib.metadata.Distribution):
@@ -166,9 +170,9 @@ class _Finder(importlib.abc.MetaPathFinder, importlib.abc.Loader):
                                  if key[:2] != "__" and key not in ("SUBMODULES", "UNCOVERED")})
 
     def find_distributions(self, context: Any = importlib.metadata.DistributionFinder.Context()) -> Iterator[Any]:
-        wanted = re.sub(r"[-_.]", "_", context.name or "").lower()
+        wanted = _normalized(context.name or "")
         for distribution in map(_Distribution, _files.values()):
-            if wanted in ("", distribution.name.replace("-", "_")):
+            if wanted in ("", _normalized(distribution.name)):
                 yield distribution
 
 
@@ -189,7 +193,9 @@ def install(requested: list[str]) -> None:
 
 
 def _with_causes(error: BaseException | None) -> Iterator[BaseException]:
-    while error:
+    seen = set()  # After `raise error from error`, an error is its own cause.
+    while error and id(error) not in seen:
+        seen.add(id(error))
         yield error
         error = error.__cause__ or error.__context__
 
