@@ -43,6 +43,13 @@ TEST(TuneCommand, BatchesOfAnySizeGetTheSameTokens) {
   EXPECT_NEAR(loss(0), loss(1), 1e-5);
 }
 
+TEST(TuneCommand, ARoundHoldsAStepOfTheLargestBatch) {
+  // One step of 32 sequences has the tokens of 4 steps of the scenario's 8.
+  const ProgramRun run =
+      tune("live-tiny-1", {"--live", "--vary", "global_batch_size=8,32", "--steps", "1"});
+  EXPECT_NE(run.out.find(" 4 steps\n"), std::string::npos) << run.out << run.err;
+}
+
 TEST(TuneCommand, SaysThatEveryTrialDiverged) {
   const ProgramRun run =
       tune("live-tiny-1", {"--live", "--vary", "learning_rate=1e30,1e29", "--steps", "9"});

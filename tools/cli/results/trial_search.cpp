@@ -89,6 +89,11 @@ std::vector<LiveTrial> run_trials(const TrialSearch& search, const Library& libr
       trials.push_back(trial_of(search, std::move(values), library));
     const std::size_t count = trials.size() - first;
     if (count < wanted) rungs = successive_halving(static_cast<std::int64_t>(count), search.steps);
+    // A round holds at least one step of the largest batch, which would otherwise get more tokens.
+    for (std::size_t i = first; i < trials.size(); ++i) {
+      const double least = static_cast<double>(tokens_of_step(trials[i].scenario)) / tokens;
+      for (Rung& rung : rungs) rung.steps = std::max<std::int64_t>(rung.steps, std::llround(least));
+    }
     const std::vector<TrialLosses> losses =
         run_rungs(rungs, [&](std::size_t i, std::int64_t steps) {
           progress(done++, runs);
