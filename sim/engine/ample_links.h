@@ -28,7 +28,6 @@ class AmpleLinks {
   /// Collects the candidates for links that are never the bottleneck: inter-switch links with at
   /// least the total capacity of the links that feed them, or of those that they feed.
   explicit AmpleLinks(const Fabric& fabric);
-  bool any() const { return !sides_.empty(); }
   /// Checks the candidate links against the link loads of one transfer. A candidate remains ample
   /// (never the bottleneck) only if it carries no more of each transfer than its upstream links
   /// together do, or if the same holds for its downstream links. `loads` must list each link once.
