@@ -317,6 +317,10 @@ class Logs(Case):
             self.write("a.yml", "base_model: meta-llama/Meta-Llama-3-8B\nsequence_len: 4096\nmicro_batch_size: 2\n"
                        f"gradient_accumulation_steps: 4\ncontext_parallel_size: {cp}\nflash_attention: true\n")
             self.assertEqual(self.imported("a.yml --log a.log")["num_gpus"], 4 * cp)
+        # ms-swift's Trainer counts the 4 GPUs as replicas, so they must not become 8.
+        self.write("b.yml", "model: meta-llama/Meta-Llama-3-8B\ntuner_type: lora\nmax_length: 4096\n"
+                   "per_device_train_batch_size: 2\ngradient_accumulation_steps: 4\nsequence_parallel_size: 2\n")
+        self.assertIn("is 4 in the log, but 2", self.run_import("b.yml --log a.log", 3).stderr)
 
     def test_total_flos_gives_the_mean_length(self) -> None:
         self.write_output(trainer_state(12, [], total_flos=6.0 * LLAMA_1B_WITHOUT_EMBEDDING * 800 * 700))
