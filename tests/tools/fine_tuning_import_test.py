@@ -555,6 +555,9 @@ class LaunchScripts(Importing):
                            {"zero_stage": 2, "seq_len": 256})
         run = self.script(f"tune run --nproc_per_node 2 x --config {PUBLIC}/torchtune/llama3.1-full.yaml batch_size=3")
         self.assert_fields(run, {"like": "torchtune", "num_gpus": 2, "micro_batch_size": 3})
+        run = self.script(f"tune run x --config {PUBLIC}/torchtune/llama3.1-qlora.yaml dataset.packed=true "
+                          "tokenizer.max_seq_len=2048 dataset=torchtune.datasets.slimorca_dataset", "--accept dataset")
+        self.assert_fields(run, {"batching": "packed"})
         self.assertIn("/moved/axolotl.yml is the file", self.script("axolotl train /moved/axolotl.yml").stderr)
         self.assert_rejected(self.script("axolotl train absent.yml"), 2, "--with")
 

@@ -404,11 +404,14 @@ FrameworkRun finished_run(Config& config, FineTune& tune, DataSetOnce& data_set)
 Config config_of(const RunFile& file, const std::map<std::string, std::string>& replaced) {
   const FlagList written = read_settings(file.text, file.path, replaced);
   std::vector<Flag> flags = written.all();
-  // An argument replaces a whole section of the file, except for the overrides in it.
+  // An argument replaces a whole section of the file, except for the overrides in it. In torchtune,
+  // it replaces only the section's _component_.
   std::erase_if(flags, [&](const Flag& flag) {
     return !replaced.contains(flag.name) &&
            std::ranges::any_of(file.arguments, [&](const Flag& argument) {
-             return !replaced.contains(argument.name) && flag.name.starts_with(argument.name + ".");
+             return !replaced.contains(argument.name) &&
+                    flag.name.starts_with(argument.name + ".") &&
+                    !written.peek(argument.name + "._component_");
            });
   });
   auto nulls = written.empty_settings;
