@@ -185,6 +185,8 @@ TEST(AnyLog, ATypedMemoryIsThePeakOfOneGpu) {
   for (const char* text : {"400 GiB total", "300 GB/node", "54 GiB remaining"})
     EXPECT_THROW(typed_figures(text, {}, {}), Error) << text;
   EXPECT_EQ(typed_figures("54 GB/GPU", {}, {}).peaks.at(0).bytes, 54e9);
+  const StatedReading of_throughput[] = {stated_reading("total")};
+  EXPECT_EQ(typed_figures("54 GB", {}, of_throughput).peaks.at(0).bytes, 54e9);
 }
 
 TEST(AnyLog, TheLastRunCountsUnlessAnEarlierOneIsFarLonger) {

@@ -159,6 +159,12 @@ TypedFigures typed_figures(const std::string& text, const TimedJob& job,
           typed,
           "has an unknown unit; write, for example, 6.42s, 1.2it/s, \"10200 tokens/s/GPU\", "
           "\"41% MFU\" or \"54 GiB reserved\", and join several with commas");
+    // Only the typed words count, since a stated "total" may be meant for a throughput.
+    if (unit.measure == Measure::kMemory &&
+        (unit.scope == MeasuredUnit::Scope::kNode || unit.scope == MeasuredUnit::Scope::kTotal ||
+         unit.span == MeasuredUnit::Span::kRemaining))
+      reject_typed(typed,
+                   "is not the peak memory of one GPU; give that, as in \"54 GiB reserved\"");
     for (const StatedReading& reading : stated) {
       const MeasuredUnit filled = filled_unit(unit, reading.unit);
       if (reading.field.empty() &&
@@ -168,11 +174,6 @@ TypedFigures typed_figures(const std::string& text, const TimedJob& job,
       if (reading.counts == StatedReading::Counts::kMicrobatches)
         unit.span = MeasuredUnit::Span::kMicrobatch;
     }
-    if (unit.measure == Measure::kMemory &&
-        (unit.scope == MeasuredUnit::Scope::kNode || unit.scope == MeasuredUnit::Scope::kTotal ||
-         unit.span == MeasuredUnit::Span::kRemaining))
-      reject_typed(typed,
-                   "is not the peak memory of one GPU; give that, as in \"54 GiB reserved\"");
     if (unit.measure == Measure::kMemory)
       figures.peaks.push_back(
           {std::min(value * unit.scale, kMaxLoggedNumber), unit.memory_kind, quoted_field(typed)});
