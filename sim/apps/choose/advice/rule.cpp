@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "sim/capture/recorded_kernels.h"
+#include "sim/capture/sdpa_backend.h"
 
 namespace stepcast::advice {
 
@@ -15,7 +16,6 @@ const std::vector<Rule>& rules() {
     std::vector<Rule> listed;
 #define STEPCAST_RULE(file) listed.emplace_back(file##_rule()).name = #file;
 #include "advice_rules.inc"
-#include "sim/capture/sdpa_backend.h"
 #undef STEPCAST_RULE
     return listed;
   }();
