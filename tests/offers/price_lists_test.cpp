@@ -85,10 +85,10 @@ TEST(PriceLists, AUnitThatOverridesPartOfTheHeadingGetsAWarning) {
   EXPECT_NE(notes.find("\"nodes\" overrides the heading"), std::string::npos) << notes;
 }
 
-TEST(PriceLists, TheCapitalOfASmallMachineDoesNotBuyAWholeNode) {
-  EXPECT_NE(reading_of("GPU,Term,Capital,Years,GPUs per node,Nodes\nH100,owned,150000,4,4,2")
-                .find("the capital buys 4"),
-            std::string::npos);
+TEST(PriceLists, TheCapitalOfAMachineThatIsSmallerThanANodeGetsAWarning) {
+  std::string notes;
+  reading_of("GPU,Term,Capital,Years,GPUs per node,Nodes\nH100,owned,150000,4,4,2", &notes);
+  EXPECT_NE(notes.find("the capital buys 4"), std::string::npos) << notes;
 }
 
 TEST(PriceLists, PcieAsTheInterconnectOfAnSxmModuleGetsAWarning) {

@@ -567,10 +567,8 @@ class SheetReader {
           "\"max_gpus\" changes that");
     } else if (is_part && gpus != instance) {
       if (!price.row.field("capital").empty())
-        throw price.row.error(price.gpu.cell,
-                              "has nodes of " + counted(price.gpu.node_gpus, "GPU") +
-                                  ", but the capital buys " + std::to_string(instance) +
-                                  "; name a topology file with such nodes in its place");
+        state(price.row, "the capital buys " + counted(instance, "GPU") +
+                             ", but is taken as the price of a whole node, so the cost is too low");
       state(price.row, "instances of " + counted(instance, "GPU") + " are predicted as nodes of " +
                            std::to_string(price.gpu.node_gpus) +
                            "; for their real network, name a topology file in place of the GPU");
