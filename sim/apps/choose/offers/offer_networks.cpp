@@ -180,7 +180,7 @@ void apply_stated_network(Offer& offer, const Library& library, const NoteListen
                           "; name only the GPUs' network between nodes",
                       {{"file", offer.file}}));
   if (const QuoteWords words = quote_words(offer.network);
-      has_word(words, "pcie") && !has_word(words, "nvlink nvswitch infinity xgmi") &&
+      has_word(words, "pcie") && !has_word(words, "nvlink nvswitch infinity xgmi nic nics") &&
       load_topology(offer.topology, library).node.intra != IntraNode::kPcie)
     warn(warning_note("unused_quote_words",
                       place + " is read without \"PCIe\", so the GPUs keep their faster links; "
