@@ -155,12 +155,13 @@ TEST(Operators, TensorParallelRanksShareTheProductsOfALayer) {
 }
 
 // Fewer key heads than ranks: each rank holds one whole head.
-TEST(Operators, KeyHeadsAreCopiedWhenTheyDoNotReach) {
+// Megatron-Core shards the projection evenly, and all-gathers its output.
+TEST(Operators, FewerKeyHeadsThanRanksAreShardedEvenly) {
   const Model model = llama();  // 8 heads, 2 key heads of 32
   const OperatorGraph layer = layer_graph(model, shape_of(model, 4));
   const auto qkv = std::find_if(layer.operators.begin(), layer.operators.end(),
                                 [](const Operator& op) { return op.name == "attention.qkv"; });
-  EXPECT_EQ(qkv->forward.front().kernel.dims[1], (2 + 2 * 1) * 32);
+  EXPECT_EQ(qkv->forward.front().kernel.dims[1], (8 + 2 * 2) * 32 / 4);
 }
 
 TEST(Operators, EveryTensorIsMadeBeforeItIsRead) {

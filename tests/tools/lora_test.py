@@ -108,7 +108,8 @@ class Lora(unittest.TestCase):
             ({"model_type": "hunyuan_v1_moe", "num_experts": 8}, ["all_linear"],
              2 * 16 * (4 * (256 + 256) + 3 * (256 + 1024) + 256 + 8))]
         for config, targets, count in others:
-            report = self.predict({**config, **text}, {"adapters": {"rank": 16, "targets": targets, "on_experts": False}})
+            adapters = {"rank": 16, "targets": targets, "on_experts": False}
+            report = self.predict({**config, **text}, {"adapters": adapters})
             self.assertEqual(report["trainable_parameters"], count)
         # torchtune's Phi has separate projections.
         report = self.predict({"model_type": "phi3", **text}, {"adapters": {"rank": 16, "targets": ["k_proj"]}},
