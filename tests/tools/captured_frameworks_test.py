@@ -44,6 +44,9 @@ class CapturedFrameworks(unittest.TestCase):
         for key in ("parameters", "trained_parameters", "samples_per_step"):
             if key in case:
                 self.assertEqual(figures[key], case[key], key)
+        if "peak_correction_bytes" in case:
+            self.assertIn("known_difference", case, "a correction needs its cause")
+            case = {**case, "peak_bytes": case["peak_bytes"] + case["peak_correction_bytes"]}
         for key, tolerance in (("peak_bytes", "tolerance"), ("flops", "flops_tolerance")):
             limit = case.get(tolerance, TOLERANCE)
             if limit > TOLERANCE:
