@@ -217,7 +217,7 @@ class Worker:
             return self._run(request_of(command, scenario, keywords, flags))
         except StepcastError as error:
             # A keyword that is no key of a scenario may be a flag that --help-all omits, such as --mtbf.
-            unknown = {problem.get("path") for problem in error.problems if problem.code == "unknown_key"}
+            unknown = {problem.get("path", "") for problem in error.problems if problem.code == "unknown_key"}
             others = {flag_of(prefix + key): "VALUE" for key in unknown & set(changes) for prefix in ("", "no_")}
             if not others:
                 raise
