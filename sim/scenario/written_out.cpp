@@ -396,10 +396,8 @@ class Copy {
     const std::string stem = std::filesystem::path(file_of(value)).stem().string();
     if (value.member("name") || stem.empty() || !value.path().empty()) return;
     if (part == Part::kScenario) members.emplace_back("\"name\": ", Text{.text = quoted(stem)});
-    if (part != Part::kModel || value.member("_name_or_path")) return;
-    const auto type = value.member("model_type");
-    const std::string name = stem == "config" && type ? json_or_text(*type) : stem;
-    members.emplace_back("\"_name_or_path\": ", Text{.text = quoted(name)});
+    if (part == Part::kModel && !value.member("_name_or_path") && stem != "config")
+      members.emplace_back("\"_name_or_path\": ", Text{.text = quoted(stem)});
   }
 
   Problems problems_;

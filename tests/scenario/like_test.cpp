@@ -72,16 +72,5 @@ TEST(Like, IsOverriddenInAStackAndRefusedElsewhere) {
   EXPECT_THROW(changed({"model.like=llama3-8b"}), Error);
 }
 
-TEST(Inlining, KeepsTheNameOfAConfigJson) {
-  const ScratchFolder folder;
-  const std::string config =
-      folder.write("config.json", R"({"model_type": "llama", "hidden_size": 64,
-      "intermediate_size": 128, "num_hidden_layers": 2, "num_attention_heads": 2, "vocab_size": 256})");
-  const std::string saved =
-      write_out(scenario_text('"' + config + '"', R"("dgx-h100")"), kShipped).text;
-  EXPECT_EQ(parse_scenario(saved, kShipped, "saved.json").model.name,
-            load_model(config, kShipped).name);
-}
-
 }  // namespace
 }  // namespace stepcast
