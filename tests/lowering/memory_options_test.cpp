@@ -3,6 +3,7 @@
 
 #include "sim/memory/memory.h"
 #include "sim/program/verify.h"
+#include "sim/stepcast.h"
 #include "tests/lowering/job_support.h"
 #include "tests/support/job_case.h"
 
