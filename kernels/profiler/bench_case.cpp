@@ -222,7 +222,8 @@ BenchOperand operand_of(const Job& job, std::uint32_t index, const Compute& op, 
   if (operand.view.own_part)
     result.layout = part_of(operand.view.layout,
                             group_size(job, example_rank(job, index), *operand.view.own_part));
-  result.layout.offset = offset_within_rows(result.layout);
+  // All norms are read from the same few ones, wherever the program stores them.
+  result.layout.offset = result.content == Content::kOnes ? 0 : offset_within_rows(result.layout);
   return result;
 }
 

@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include "kernels/profiler/bench_placement.h"
 #include "sim/stepcast.h"
 #include "tests/live/train.h"
 
@@ -41,6 +42,15 @@ TEST(BenchCase, IdsSpanTheOperandThatTheyIndex) {
   EXPECT_EQ(lookup.ids_below, 128);
   const BenchCase scatter = of_kind(KernelKind::kAddSparse);
   EXPECT_EQ(scatter.ids_below, scatter.kernel.dims[0]);
+}
+
+// These optimizers store the norms of all tensors in one buffer, and a kernel reads two of them.
+TEST(BenchCase, NormsOfAnyTensorFitTheBench) {
+  for (const std::string optimizer : {"lamb", "adafactor"})
+    for (const BenchCase& one : cases_of(build_programs(
+             load_changed_scenario("live-tiny-1", Library{STEPCAST_SOURCE_DIR},
+                                   std::vector<std::string>{"training.optimizer=" + optimizer}))))
+      EXPECT_NO_THROW(blocks_of(one, 1)) << to_text(one.kernel);
 }
 
 TEST(BenchCase, ImagesHaveTheExtentsOfTheirKernel) {
