@@ -185,6 +185,24 @@ TEST(CsvCells, RefusesInfinityAndTrailingText) {
   EXPECT_THROW(cells.integer("b"), Error);
 }
 
+TEST(CsvCells, AListInAnotherColumnDoesNotTurnAPointIntoThousands) {
+  const CsvTable table = parse_csv("time_s,devices,n,x\n3.612,\"0,1\",8.192,\"1,250\"\n", "t.csv");
+  const CsvCells cells(table, table.records[0]);
+  EXPECT_THROW(cells.number("time_s"), Error);
+  EXPECT_EQ(cells.integer("n"), 8192);
+  EXPECT_EQ(cells.number("x"), 1.25);
+  const CsvTable shown = parse_csv("id,time_us\na,3.612\nb,\"7,5\"\n", "t.csv");
+  EXPECT_EQ(CsvCells(shown, shown.records[0]).number("time_us"), 3612);
+}
+
+TEST(Csv, ARowOfUnitsMustAgreeWithTheNamesOfTheColumns) {
+  EXPECT_NE(failure_of("id,step_time_s\n,ms\na,3612\n").find("t.csv:2: step_time_s has the unit"),
+            std::string::npos);
+  EXPECT_NE(failure_of("id,peak_memory_gb\n,[MiB]\na,30000\n"), "");
+  EXPECT_EQ(failure_of("id,step_time_s,peak_memory_gb,n_gpus\n-,seconds,(GB),count\na,1,2,8\n"),
+            "");
+}
+
 TEST(CsvCells, ANoteDoesNotDecideTheDecimalMark) {
   for (const char* text : {"x,Notes\n1.234,\"2,4\"\n", "x;GPU IDs\n1.234;0,1\n"}) {
     const CsvTable table = parse_csv(text, "t.csv");

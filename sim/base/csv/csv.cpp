@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "sim/base/file_io.h"
+#include "sim/base/plain_text.h"
 #include "sim/base/text_encoding.h"
 #include "sim/base/words.h"
 
@@ -259,17 +260,37 @@ void set_header(const CsvRecord& record, CsvTable& table) {
     fail(table.file, record.line, "", "is empty; a first line must name the columns");
 }
 
+/// Returns the unit in a cell such as "GB" or "[ms]", in lower case.
+std::string unit_in_cell(const std::string& cell) {
+  std::string unit = lower_case(cell);
+  std::erase_if(unit, [](char c) { return c == '(' || c == ')' || c == '[' || c == ']'; });
+  return unit == "seconds" ? "s" : unit;
+}
+
+constexpr std::string_view kTimeAndSizeUnits = "s ms us ns b kb mb gb tb mib gib";
+
 /// Returns whether `record` holds only units, such as "s", "GB" or "-". Some tables have such a row
 /// below the header.
 bool is_row_of_units(const CsvRecord& record) {
-  constexpr std::array<std::string_view, 22> kUnits{
-      "",    "-",   "s",    "ms",   "us", "ns",  "b",    "kb",    "mb",     "gb",    "tb",
-      "mib", "gib", "gb/s", "gbps", "%",  "usd", "gpus", "count", "tokens", "bytes", "seconds"};
-  return std::ranges::all_of(record.fields, [&](const std::string& field) {
-    std::string unit = lower_case(field);
-    std::erase_if(unit, [](char c) { return c == '(' || c == ')' || c == '[' || c == ']'; });
-    return std::ranges::find(kUnits, unit) != kUnits.end();
+  return std::ranges::all_of(record.fields, [](const std::string& field) {
+    const std::string unit = unit_in_cell(field);
+    return unit.empty() || is_listed(unit, kTimeAndSizeUnits) ||
+           is_listed(unit, "- gb/s gbps % usd gpus count tokens bytes");
   });
+}
+
+/// Throws if the row `units` contradicts the unit in a column's name, in which its cells are read.
+void check_row_of_units(const CsvTable& table, const CsvRecord& units) {
+  for (std::size_t i = 0; i < std::min(table.header.size(), units.fields.size()); ++i) {
+    const std::string& name = table.header[i];
+    const std::string named = name.substr(name.rfind('_') + 1),
+                      unit = unit_in_cell(units.fields[i]);
+    if (named != unit && is_listed(named, kTimeAndSizeUnits) &&
+        is_listed(unit, kTimeAndSizeUnits) && name != named && !name.ends_with("_per_" + named))
+      fail(table.file, units.line, name,
+           "has the unit \"" + units.fields[i] +
+               "\", but is read in the unit of its name; convert the column");
+  }
 }
 
 /// Returns whether `record` is a summary row, whose first non-empty cell is a word such as "Total".
@@ -301,13 +322,13 @@ std::string split_number_hint(const CsvRecord& record) {
 /// Checks that `record` has a cell for each column of the header, and drops extra empty cells.
 /// Throws if a cell beyond the header or in an unnamed column is not empty. An unnamed first column
 /// may hold integers, because programs write row numbers there.
-void fit_to_header(const CsvTable& table, char separator, CsvRecord& record) {
+void fit_to_header(const CsvTable& table, CsvRecord& record) {
   const std::size_t width = table.header.size();
   if (record.fields.size() < width || cells_in(record) > width)
     fail(table.file, record.line, "",
          "has " + std::to_string(record.fields.size()) + " fields, the header names " +
              std::to_string(width) + " columns" +
-             (separator == ',' && cells_in(record) > width ? split_number_hint(record) : ""));
+             (table.separator == ',' && cells_in(record) > width ? split_number_hint(record) : ""));
   record.fields.resize(width);
   for (std::size_t i = 0; i < width; ++i)
     if (table.header[i].empty() && !record.fields[i].empty() &&
@@ -324,14 +345,14 @@ bool is_free_text(std::string_view column) {
                             "remarks", "description", "source"});
 }
 
-DecimalMark mark_of(const CsvTable& table, char separator) {
+DecimalMark mark_of(const CsvTable& table) {
   MarkCounts counts;
   for (std::size_t i = 0; i < table.header.size(); ++i) {
     if (is_free_text(table.header[i])) continue;
     for (const CsvRecord& record : table.records) counts.add(decimal_mark_of(record.fields[i]));
   }
   // Spreadsheets that separate cells with commas use the point as the decimal mark.
-  return counts.mark(separator == ',' ? DecimalMark::kPoint : DecimalMark::kUnknown);
+  return counts.mark(table.separator == ',' ? DecimalMark::kPoint : DecimalMark::kUnknown);
 }
 
 }  // namespace
@@ -358,7 +379,7 @@ CsvTable parse_csv(std::string bytes, const std::string& name, std::vector<CsvRe
     fail(name, 1, "", "is empty; the first line must name the columns");
 
   const TableLayout layout = given ? layout_with(*given, text, name) : layout_of(text, name);
-  CsvTable table{.file = name, .header = {}, .records = {}};
+  CsvTable table{.file = name, .header = {}, .records = {}, .separator = layout.separator};
   CsvParser parser(text, table.file, layout.separator, given ? 2 : 1);
   parser.set_invalid_byte(first_invalid_utf8(text));
   for (std::size_t i = 0; i < layout.header; ++i) parser.record({});
@@ -366,15 +387,18 @@ CsvTable parse_csv(std::string bytes, const std::string& name, std::vector<CsvRe
   while (!parser.at_end()) {
     CsvRecord record = parser.record(table.header);
     if (is_blank(record) || record.fields.front().starts_with("```")) continue;
-    if (table.records.empty() && is_row_of_units(record)) continue;
-    fit_to_header(table, layout.separator, record);
+    if (table.records.empty() && is_row_of_units(record)) {
+      check_row_of_units(table, record);
+      continue;
+    }
+    fit_to_header(table, record);
     table.records.push_back(std::move(record));
   }
   while (!table.records.empty() && is_row_of_totals(table.records.back())) {
     if (totals != nullptr) totals->push_back(table.records.back());
     table.records.pop_back();
   }
-  table.decimal_mark = mark_of(table, layout.separator);
+  table.decimal_mark = mark_of(table);
   return table;
 }
 

@@ -34,6 +34,7 @@ struct CsvTable {
   std::vector<std::string> header;
   std::vector<CsvRecord> records;
   DecimalMark decimal_mark = DecimalMark::kPoint;
+  char separator = ',';
 
   /// Index of a column, or nothing.
   std::optional<std::size_t> column(std::string_view name) const;
@@ -67,7 +68,8 @@ class CsvCells {
  private:
   [[noreturn]] void reject(std::string_view column, const std::string& rule) const;
   /// Nothing for an empty cell; `kind` is what it must be.
-  std::optional<double> figure(std::string_view column, const std::string& kind) const;
+  std::optional<double> figure(std::string_view column, const std::string& kind,
+                               DecimalMark mark) const;
   const CsvTable& table_;
   const CsvRecord& record_;
 };

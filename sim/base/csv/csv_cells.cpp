@@ -1,4 +1,5 @@
 // Reads the cells of a CSV row as text, numbers or booleans.
+#include <algorithm>
 #include <cmath>
 
 #include "sim/base/csv/csv.h"
@@ -39,10 +40,11 @@ std::string CsvCells::text(std::string_view column) const {
 
 std::string CsvCells::keyword(std::string_view column) const { return lower_case(text(column)); }
 
-std::optional<double> CsvCells::figure(std::string_view column, const std::string& kind) const {
+std::optional<double> CsvCells::figure(std::string_view column, const std::string& kind,
+                                       DecimalMark mark) const {
   const std::string cell = without_unit(text(column), column);
   if (cell.empty()) return std::nullopt;
-  const ParsedNumber number = parse_table_number(cell, table_.decimal_mark);
+  const ParsedNumber number = parse_table_number(cell, mark);
   if (number.bad == BadNumber::kAmbiguous)
     reject(column,
            "is ambiguous: the separator could be a thousands or a decimal mark; write it without "
@@ -56,7 +58,7 @@ std::optional<std::int64_t> CsvCells::integer(std::string_view column) const {
   constexpr double kExact = 9007199254740992.0;  // 2^53: up to here doubles hold every integer
   const std::string kind = "a whole number";
   if (const auto whole = number_of<std::int64_t>(text(column))) return whole;
-  const std::optional<double> number = figure(column, kind);
+  const std::optional<double> number = figure(column, kind, table_.decimal_mark);
   if (!number) return std::nullopt;
   if (*number != std::trunc(*number) || std::abs(*number) > kExact)
     reject(column, "must be " + kind + ", or empty when it was not published");
@@ -64,7 +66,16 @@ std::optional<std::int64_t> CsvCells::integer(std::string_view column) const {
 }
 
 std::optional<double> CsvCells::number(std::string_view column) const {
-  return figure(column, "a number");
+  const auto has_decimal_comma = [&](const CsvRecord& record) {
+    return decimal_mark_of(without_unit(CsvCells(table_, record).text(column), column)) ==
+           DecimalMark::kComma;
+  };
+  // Most tables with commas between their cells have decimal points, and a "0,1" in another column
+  // may be a list. So only the column itself can show that "3.612" means 3,612.
+  const bool is_unproven = table_.decimal_mark == DecimalMark::kComma && table_.separator == ',' &&
+                           text(column).find('.') != std::string::npos &&
+                           std::ranges::none_of(table_.records, has_decimal_comma);
+  return figure(column, "a number", is_unproven ? DecimalMark::kBoth : table_.decimal_mark);
 }
 
 std::optional<bool> CsvCells::flag(std::string_view column) const {
