@@ -49,74 +49,46 @@ ClockLimits limits_of(unsigned long long reasons) {
           .user = (reasons & kApplicationClocks) != 0};
 }
 
-/// The shared library, and what it lacks.
-class Library {
- public:
-  explicit Library(const std::string& name) : handle_(dlopen(name.c_str(), RTLD_NOW | RTLD_LOCAL)) {
-    if (handle_ == nullptr) missing_.emplace_back(dlerror());
-  }
-  ~Library() {
-    if (handle_ != nullptr) dlclose(handle_);
-  }
-  Library(const Library&) = delete;
-
-  explicit operator bool() const { return handle_ != nullptr; }
-
-  /// The first of the names that is there; null when none is.
-  template <typename Function>
-  Function* find(std::initializer_list<const char*> names) {
-    for (const char* name : names)
-      if (void* const found = dlsym(handle_, name)) return reinterpret_cast<Function*>(found);
-    missing_.push_back(std::string("the driver's NVML has no ") + *names.begin());
-    return nullptr;
-  }
-
-  std::vector<std::string>& missing() { return missing_; }
-  const std::vector<std::string>& missing() const { return missing_; }
-
- private:
-  void* handle_;
-  std::vector<std::string> missing_;
-};
-
 class Nvml final : public GpuSensors {
  public:
-  Nvml(const std::string& bus_id, const std::string& library) : library_(library) {
-    if (!library_) return;
-    auto* const init = library_.find<Status()>({"nvmlInit_v2"});
-    auto* const find =
-        library_.find<Status(const char*, Handle*)>({"nvmlDeviceGetHandleByPciBusId_v2"});
-    shutdown_ = library_.find<Status()>({"nvmlShutdown"});
-    error_text_ = library_.find<const char*(Status)>({"nvmlErrorString"});
-    if (init == nullptr || find == nullptr) return;
-    if (!ok(init(), "nvmlInit_v2")) return;
-    initialised_ = true;
-    if (!ok(find(bus_id.c_str(), &device_), "GPU " + bus_id)) {
-      device_ = nullptr;
+  Nvml(const std::string& bus_id, const std::string& library)
+      : library_(dlopen(library.c_str(), RTLD_NOW | RTLD_LOCAL)) {
+    if (library_ == nullptr) {
+      missing_.emplace_back(dlerror());
       return;
     }
-    driver_ = library_.find<Status(char*, unsigned)>({"nvmlSystemGetDriverVersion"});
-    clock_ = library_.find<Status(Handle, int, unsigned*)>({"nvmlDeviceGetClockInfo"});
-    highest_clock_ = library_.find<Status(Handle, int, unsigned*)>({"nvmlDeviceGetMaxClockInfo"});
-    power_ = library_.find<Status(Handle, unsigned*)>({"nvmlDeviceGetPowerUsage"});
-    power_limit_ = library_.find<Status(Handle, unsigned*)>({"nvmlDeviceGetEnforcedPowerLimit"});
-    temperature_ = library_.find<Status(Handle, int, unsigned*)>({"nvmlDeviceGetTemperature"});
-    slowdown_ =
-        library_.find<Status(Handle, int, unsigned*)>({"nvmlDeviceGetTemperatureThreshold"});
-    reasons_ = library_.find<Status(Handle, unsigned long long*)>(
-        {"nvmlDeviceGetCurrentClocksEventReasons", "nvmlDeviceGetCurrentClocksThrottleReasons"});
-    processes_ = library_.find<Status(Handle, unsigned*, ProcessInfo*)>(
-        {"nvmlDeviceGetComputeRunningProcesses_v3", "nvmlDeviceGetComputeRunningProcesses_v2"});
-    utilization_ = library_.find<Status(Handle, NvmlRates*)>({"nvmlDeviceGetUtilizationRates"});
+    Status (*init)() = nullptr;
+    Status (*find)(const char*, Handle*) = nullptr;
+    look_up(init, {"nvmlInit_v2"});
+    look_up(find, {"nvmlDeviceGetHandleByPciBusId_v2"});
+    look_up(shutdown_, {"nvmlShutdown"});
+    look_up(error_text_, {"nvmlErrorString"});
+    if (init == nullptr || find == nullptr) return;
+    initialised_ = ok(init(), "nvmlInit_v2");
+    // Without a GPU, the functions below stay null.
+    if (!initialised_ || !ok(find(bus_id.c_str(), &device_), "GPU " + bus_id)) return;
+    look_up(driver_, {"nvmlSystemGetDriverVersion"});
+    look_up(clock_, {"nvmlDeviceGetClockInfo"});
+    look_up(highest_clock_, {"nvmlDeviceGetMaxClockInfo"});
+    look_up(power_, {"nvmlDeviceGetPowerUsage"});
+    look_up(power_limit_, {"nvmlDeviceGetEnforcedPowerLimit"});
+    look_up(temperature_, {"nvmlDeviceGetTemperature"});
+    look_up(slowdown_, {"nvmlDeviceGetTemperatureThreshold"});
+    look_up(reasons_, {"nvmlDeviceGetCurrentClocksEventReasons",
+                       "nvmlDeviceGetCurrentClocksThrottleReasons"});
+    look_up(processes_,
+            {"nvmlDeviceGetComputeRunningProcesses_v3", "nvmlDeviceGetComputeRunningProcesses_v2"});
+    look_up(utilization_, {"nvmlDeviceGetUtilizationRates"});
   }
+  Nvml(const Nvml&) = delete;
 
   ~Nvml() override {
     if (initialised_ && shutdown_ != nullptr) shutdown_();
+    if (library_ != nullptr) dlclose(library_);
   }
 
   SensorReadings state() const override {
     SensorReadings state;
-    if (device_ == nullptr) return state;
     constexpr double kMilli = 1e-3;
     state.sm_clock_mhz = read(clock_, kSmClock);
     state.highest_sm_clock_mhz = read(highest_clock_, kSmClock);
@@ -133,7 +105,7 @@ class Nvml final : public GpuSensors {
   }
 
   std::optional<std::vector<GpuProcess>> processes() const override {
-    if (device_ == nullptr || processes_ == nullptr) return std::nullopt;
+    if (processes_ == nullptr) return std::nullopt;
     std::vector<ProcessInfo> found(32);
     auto count = static_cast<unsigned>(found.size());
     Status status = processes_(device_, &count, found.data());
@@ -160,16 +132,23 @@ class Nvml final : public GpuSensors {
 
   std::string driver_version() const override {
     std::array<char, 96> text{};
-    if (device_ == nullptr || driver_ == nullptr ||
-        driver_(text.data(), static_cast<unsigned>(text.size())) != kSuccess)
+    if (driver_ == nullptr || driver_(text.data(), static_cast<unsigned>(text.size())) != kSuccess)
       return "";
     return text.data();
   }
 
-  std::vector<std::string> missing() const override { return library_.missing(); }
+  std::vector<std::string> missing() const override { return missing_; }
 
  private:
   using ReadOne = Status(Handle, int, unsigned*);
+
+  /// Sets `function` to the first of `names` that the library has, or records that it has none.
+  template <typename Function>
+  void look_up(Function*& function, std::initializer_list<const char*> names) {
+    for (const char* name : names)
+      if ((function = reinterpret_cast<Function*>(dlsym(library_, name))) != nullptr) return;
+    missing_.push_back(std::string("the driver's NVML has no ") + *names.begin());
+  }
 
   std::optional<double> read(ReadOne* function, int what) const {
     unsigned value = 0;
@@ -180,12 +159,13 @@ class Nvml final : public GpuSensors {
   bool ok(Status status, const std::string& what) {
     if (status == kSuccess) return true;
     const char* const text = error_text_ != nullptr ? error_text_(status) : nullptr;
-    library_.missing().push_back("NVML, " + what + ": " +
-                                 (text != nullptr ? text : "error " + std::to_string(status)));
+    missing_.push_back("NVML, " + what + ": " +
+                       (text != nullptr ? text : "error " + std::to_string(status)));
     return false;
   }
 
-  Library library_;
+  void* library_;
+  std::vector<std::string> missing_;
   bool initialised_ = false;
   Handle device_ = nullptr;
   Status (*shutdown_)() = nullptr;

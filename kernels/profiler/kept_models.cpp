@@ -46,18 +46,13 @@ int keep_memory_kernels(const DeviceProfile& earlier, DeviceProfile& profile) {
 
 }  // namespace
 
-std::string keep_models(const DeviceProfile& earlier, DeviceProfile& profile) {
+std::string merge_profiles(const DeviceProfile& earlier, DeviceProfile& profile) {
   std::string kept;
   keep_lacking("gemm", earlier.gemm, profile.gemm, kept);
   keep_lacking("attention", earlier.attention, profile.attention, kept);
   keep_lacking("convolution", earlier.convolution, profile.convolution, kept);
   if (const int kernels = keep_memory_kernels(earlier, profile); kernels > 0)
     kept += (kept.empty() ? "" : ", ") + std::to_string(kernels) + " memory-bound";
-  return kept;
-}
-
-std::string merge_profiles(const DeviceProfile& earlier, DeviceProfile& profile) {
-  std::string kept = keep_models(earlier, profile);
   if (kept.empty()) return kept;
   std::string since;
   for (const auto& [key, text] : earlier.provenance) {

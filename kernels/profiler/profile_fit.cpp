@@ -29,19 +29,16 @@ constexpr double kLeastSigma = 0.02;
 
 using Timed = std::vector<TimedKernel>;
 
-/// The smallest and the largest kernel bound what a model may be asked for: they are always fitted.
-bool is_bound(const TimedKernel& one, const Timed& timed) {
-  const auto [least, most] = std::minmax_element(timed.begin(), timed.end(),
-                                                 [](const TimedKernel& a, const TimedKernel& b) {
-                                                   return bytes_of(a.kernel) < bytes_of(b.kernel);
-                                                 });
-  return one.kernel == least->kernel || one.kernel == most->kernel;
-}
-
+/// Returns the kernels that are held out, or the others. The smallest and the largest kernel bound
+/// what a model may be asked for: they are always fitted.
 Timed picked(const Timed& timed, bool held_out) {
+  const auto [least, most] = std::ranges::minmax_element(
+      timed, {}, [](const TimedKernel& one) { return bytes_of(one.kernel); });
   Timed some;
-  for (const TimedKernel& one : timed)
-    if ((is_held_out(one.kernel) && !is_bound(one, timed)) == held_out) some.push_back(one);
+  for (const TimedKernel& one : timed) {
+    const bool is_bound = one.kernel == least->kernel || one.kernel == most->kernel;
+    if ((is_held_out(one.kernel) && !is_bound) == held_out) some.push_back(one);
+  }
   return some;
 }
 
@@ -124,13 +121,10 @@ class Fitter {
   std::map<std::string, Class> classes_;
 };
 
-double sigma_of(const ModelError& error) {
+double sigma_of(const ModelError& error, std::size_t least = 0) {
   // The 90 % quantile of |error| of a normal distribution lies at 1.645 sigma.
-  return std::clamp(error.p90_abs / 1.645, kLeastSigma, 1.0);
-}
-
-double sigma_of(const ModelError& error, std::size_t least) {
-  return std::max(sigma_of(error), error.fitted < least ? kUnderdeterminedSigma : 0);
+  return std::clamp(error.p90_abs / 1.645,
+                    error.fitted < least ? kUnderdeterminedSigma : kLeastSigma, 1.0);
 }
 
 void fit_products(const Device& device, const Timed& timed, Dtype dtype, Fitter& fitter,

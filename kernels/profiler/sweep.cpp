@@ -206,18 +206,15 @@ GridLimits full_gpu_grid(std::vector<Dtype> dtypes) {
 }
 
 GridLimits quick_gpu_grid(std::vector<Dtype> dtypes) {
-  return {.dtypes = std::move(dtypes),
-          .gemms = 100,
-          .most_flops = 2e12,
-          .most_bytes = 2'000'000'000,
-          .least_bytes = 65'536,
-          .sizes_in_between = false,
-          .size_step = 4,
-          .longest_side = 16'384,
-          .head_dims = {64, 128},
-          .longest_sequence = 8192,
-          .images = {},
-          .training_sizes = true};
+  GridLimits limits = full_gpu_grid(std::move(dtypes));
+  limits.gemms = 100;
+  limits.most_flops = 2e12;
+  limits.most_bytes = 2'000'000'000;
+  limits.size_step = 4;
+  limits.longest_side = 16'384;
+  limits.head_dims = {64, 128};
+  limits.longest_sequence = 8192;
+  return limits;
 }
 
 std::vector<Kernel> grid(const GridLimits& limits) {

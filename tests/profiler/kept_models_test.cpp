@@ -25,7 +25,7 @@ TEST(KeptModels, WhatNewTimingsSayNothingOfStays) {
   earlier.memory_overhead = Seconds(0.5);
   profile.memory_overhead = Seconds(4);
 
-  EXPECT_EQ(keep_models(earlier, profile), "gemm bf16, attention fp32, 2 memory-bound");
+  EXPECT_EQ(merge_profiles(earlier, profile), "gemm bf16, attention fp32, 2 memory-bound");
   EXPECT_EQ(profile.gemm[kFp32]->efficiency, 0.8);
   EXPECT_EQ(profile.gemm[kBf16]->efficiency, 0.6);
   EXPECT_EQ(profile.attention[kFp32].at(0).s0, 7);
@@ -39,7 +39,7 @@ TEST(KeptModels, WhatNewTimingsSayNothingOfStays) {
 TEST(KeptModels, NothingIsTakenFromAProfileThatKnowsNoMore) {
   DeviceProfile earlier, profile;
   profile.gemm[kFp32].emplace();
-  EXPECT_EQ(keep_models(earlier, profile), "");
+  EXPECT_EQ(merge_profiles(earlier, profile), "");
   EXPECT_TRUE(profile.memory_kernels.empty());
 }
 
