@@ -14,6 +14,7 @@
 #include "sim/base/plain_text.h"
 #include "sim/base/text/number_suffix.h"
 #include "sim/base/words.h"
+#include "sim/model/huggingface/huggingface.h"
 #include "sim/plan/listed_schedule.h"
 #include "sim/scenario/changes/stated_run.h"
 #include "sim/scenario/lengths_file.h"
@@ -231,8 +232,14 @@ class Copy {
     }
     if (part == Part::kTopology && changes && value)
       value = value->over(*value, outdated_topology_keys(*value, changes->paths()));
-    const std::vector<std::string> keys = value ? value->keys() : std::vector<std::string>{};
-    if (value && !change_within(changes, "name")) add_name(*value, part, members);
+    std::vector<std::string> keys = value ? value->keys() : std::vector<std::string>{};
+    const std::string name_key = part == Part::kModel ? "_name_or_path" : "name";
+    const std::string name =
+        value && !change_within(changes, name_key) ? name_from_file(*value, part) : "";
+    if (!name.empty()) {
+      members.emplace_back(quoted(name_key) + ": ", Text{.text = quoted(name)});
+      std::erase(keys, name_key);
+    }
     for (const std::string& key : keys)
       // The other releases would undo the overrides.
       if (part != Part::kScenario ||
@@ -389,15 +396,12 @@ class Copy {
                                          " exclude each other; give one of them");
   }
 
-  /// Adds an explicit name to a scenario or Hugging Face config that has none. The name defaults to
-  /// the file name, which is no longer available after inlining.
-  static void add_name(const JsonValue& value, Part part,
-                       std::vector<std::pair<std::string, Text>>& members) {
-    const std::string stem = std::filesystem::path(file_of(value)).stem().string();
-    if (value.member("name") || stem.empty() || !value.path().empty()) return;
-    if (part == Part::kScenario) members.emplace_back("\"name\": ", Text{.text = quoted(stem)});
-    if (part == Part::kModel && !value.member("_name_or_path") && stem != "config")
-      members.emplace_back("\"_name_or_path\": ", Text{.text = quoted(stem)});
+  /// Returns the name that a scenario or Hugging Face config takes from its file, or "". It must be
+  /// stated explicitly, because the file name is no longer available after inlining.
+  static std::string name_from_file(const JsonValue& value, Part part) {
+    if (part == Part::kModel && is_huggingface_config(value)) return name_from_config_file(value);
+    if (part != Part::kScenario || value.member("name") || !value.path().empty()) return "";
+    return std::filesystem::path(file_of(value)).stem().string();
   }
 
   Problems problems_;

@@ -72,5 +72,25 @@ TEST(Like, IsOverriddenInAStackAndRefusedElsewhere) {
   EXPECT_THROW(changed({"model.like=llama3-8b"}), Error);
 }
 
+TEST(Inlining, KeepsTheNameOfAHuggingFaceConfig) {
+  const ScratchFolder folder;
+  const auto inlined = [&](const std::string& file, const std::string& more, const char* name) {
+    const std::string config = folder.write(file, R"({"model_type": "llama", "hidden_size": 64,
+        "intermediate_size": 128, "num_hidden_layers": 2, "num_attention_heads": 2,
+        "vocab_size": 256)" + more + "}");
+    std::string saved =
+        write_out(scenario_text('"' + config + '"', R"("dgx-h100")"), kShipped).text;
+    EXPECT_EQ(load_model(config, kShipped).name, name);
+    EXPECT_EQ(parse_scenario(saved, kShipped, "saved.json").model.name, name);
+    return saved;
+  };
+  // The export finds a checkpoint's folder by comparing its config.json with the inlined one.
+  EXPECT_EQ(inlined("config.json", "", "llama").find("_name_or_path"), std::string::npos);
+  inlined("config.json", R"(, "_name_or_path": "")", "llama");
+  inlined("small.config.json", "", "small");
+  inlined("small.json", R"(, "_name_or_path": "")", "small");
+  inlined("small.json", R"(, "_name_or_path": "someone/Tiny")", "Tiny");
+}
+
 }  // namespace
 }  // namespace stepcast

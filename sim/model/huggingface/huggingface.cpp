@@ -37,16 +37,10 @@ constexpr std::string_view kTiedByTopLevel =
     "qwen3_vl* qwen3_5* gemma3 gemma4 paligemma mistral3 kimi_k25 llava_next glm46v internvl "
     "idefics3 smolvlm";
 
-/// Returns the model's name: the checkpoint name in `_name_or_path`, or else one derived from the
-/// file's path.
-std::string name_of_model(const JsonValue& whole, const std::string& model_type) {
-  namespace fs = std::filesystem;
-  const auto path = whole.member("_name_or_path");
-  std::string weights = path ? fs::path(path->as_string().value_or("")).filename() : "";
-  if (!weights.empty()) return weights;
-  fs::path stem = fs::path(whole.problem("").file).stem();
-  if (stem.extension() == ".config") stem = stem.stem();
-  return stem.empty() || stem == "config" ? model_type : stem.string();
+/// Returns the last part of the config's `_name_or_path`, or "" if there is none.
+std::string name_of_checkpoint(const JsonValue& config) {
+  const auto path = config.member("_name_or_path");
+  return path ? std::filesystem::path(path->as_string().value_or("")).filename() : "";
 }
 
 bool has_class_ending_in(HuggingFaceConfig& config, std::string_view task) {
@@ -288,6 +282,13 @@ bool is_huggingface_config(const JsonValue& value) {
   return value.member("model_type") || value.member("architectures");
 }
 
+std::string name_from_config_file(const JsonValue& config) {
+  if (!config.path().empty() || !name_of_checkpoint(config).empty()) return "";
+  std::filesystem::path stem = std::filesystem::path(config.problem("").file).stem();
+  if (stem.extension() == ".config") stem = stem.stem();
+  return stem == "config" ? "" : stem.string();
+}
+
 JsonValue text_part(const JsonValue& value) {
   for (const char* const key : {"text_config", "llm_config", "language_config"})
     if (const auto text = value.member(key); text && text->is_object()) return *text;
@@ -330,7 +331,9 @@ Model read_huggingface_model(const JsonValue& whole, Fields& fields, Problems& p
     model.tied_embeddings = outer.boolean("tie_word_embeddings") ||
                             (model.tied_embeddings && fields.has("tie_word_embeddings") &&
                              !is_listed(top.text("model_type"), kTiedByTopLevel));
-  model.name = name_of_model(whole, type);
+  model.name = name_of_checkpoint(whole);
+  if (model.name.empty()) model.name = name_from_config_file(whole);
+  if (model.name.empty()) model.name = type;
   model.modules = split_at(modules_of_family(type), " ");
   if (is_nested) name_further_models(outer, fields.value().path(), model);
   if (is_nested) name_misplaced_sizes(whole, fields.value(), model);

@@ -11,6 +11,10 @@ namespace stepcast {
 /// "architectures", which stepcast's own model files do not have.
 bool is_huggingface_config(const JsonValue& value);
 
+/// Returns the name that the model of `config` takes from its file. Returns "" if the config names
+/// a checkpoint, is part of another document such as a scenario, or is in a plain config.json.
+std::string name_from_config_file(const JsonValue& config);
+
 /// Returns the nested text model of a multimodal config, or else `value` itself.
 JsonValue text_part(const JsonValue& value);
 
