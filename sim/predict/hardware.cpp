@@ -38,7 +38,7 @@ std::int64_t optimizer_threads(const Scenario& scenario) {
 HostSpeed host_speed(const Topology& topology, const Device& device, std::int64_t num_gpus) {
   const auto has_device = [&](const NodeGroup& group) { return group.device.name == device.name; };
   std::vector<NodeGroup> groups = topology.groups_for(num_gpus);
-  // A job that lists its GPUs on a shared cluster may skip nodes.
+  // The first `num_gpus` GPUs need not include every device of the scenario.
   if (std::ranges::none_of(groups, has_device)) groups = topology.all_groups();
   std::optional<HostSpeed> slowest;
   for (const NodeGroup& group : groups) {

@@ -186,10 +186,10 @@ constexpr const char* kUnequalHosts = R"({"name": "hosts", "device": "A100-SXM-8
 
 TEST(MixedDevices, OnlyTheHostsOfTheJobCount) {
   const ScratchFolder folder;
-  const auto expect_hosts = [&](const std::string& first_gpu, double speed, Bytes per_rank) {
-    const std::string jobs = R"(, "jobs": [{"name": "a", "first_gpu": )" + first_gpu +
-                             R"(, "scenario": )" + small_scenario(kUnequalHosts, kFourRanks) +
-                             "}]}";
+  const auto expect_hosts = [&](const std::string& place, double speed, Bytes per_rank,
+                                const std::string& plan = kFourRanks) {
+    const std::string jobs = R"(, "jobs": [{"name": "a", )" + place + R"(, "scenario": )" +
+                             small_scenario(kUnequalHosts, plan) + "}]}";
     const Scenario scenario =
         load_shared_cluster(folder.write("jobs.json", R"({"topology": )" + (kUnequalHosts + jobs)),
                             kShipped)
@@ -199,8 +199,15 @@ TEST(MixedDevices, OnlyTheHostsOfTheJobCount) {
               speed);
     EXPECT_EQ(predict_memory(scenario).memory[0].host_capacity, per_rank);
   };
-  expect_hosts("0", 1, Bytes(50'000'000'000));
-  expect_hosts("2", 0.2, Bytes(4'000'000'000));
+  // A rank has half of its node's 100 GB or 8 GB, and the smallest share counts.
+  const Bytes large(50'000'000'000), small(4'000'000'000);
+  expect_hosts(R"("first_gpu": 0)", 1, large);
+  expect_hosts(R"("first_gpu": 2)", 0.2, small);
+  expect_hosts(R"("first_gpu": 1)", 0.2, small);
+  expect_hosts(R"("gpus": [0, 1, 4, 5])", 0.2, small);
+  expect_hosts(R"("gpus": [3, 2, 1, 0])", 1, large);
+  expect_hosts(R"("gpus": [0, 4])", 0.2, small, R"({"dp": 2})");
+  expect_hosts(R"("gpus": [4, 0])", 0.2, small, R"({"dp": 2})");
 }
 
 TEST(MixedDevices, AProfileOfTheScenarioIsForOneDevice) {

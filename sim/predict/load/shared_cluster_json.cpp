@@ -89,19 +89,7 @@ class SharedClusterReader {
       job.gpus.push_back(static_cast<std::uint32_t>(first + rank));
     if (problems_.all().size() > before) return;
     check_place(value, job, ranks);
-    if (problems_.all().size() == before) begin_at_own_node(job);
     cluster_.jobs.push_back(std::move(job));
-  }
-
-  /// The job's own topology begins with the node group of its first GPU. Moves the nodes before
-  /// that GPU to the end, so that the first nodes are those that the job uses.
-  void begin_at_own_node(ClusterJob& job) const {
-    std::vector<NodeGroup>& groups = job.scenario.topology.node_groups;
-    if (groups.empty()) return;
-    NodeGroup skipped = groups.front();
-    skipped.num_nodes = cluster_.topology.groups_for(job.gpus.front() + 1).back().num_nodes - 1;
-    groups.front().num_nodes -= skipped.num_nodes;
-    if (skipped.num_nodes > 0) groups.push_back(std::move(skipped));
   }
 
   void read_gpus(const JsonValue& list, ClusterJob& job) {
