@@ -157,11 +157,13 @@ class Causes(unittest.TestCase):
             cause = self.first(gpt2(4), step(gpt2(4), times=1.9), samples)
             self.assertEqual((cause["code"], "GPU 0 in gpus.csv" in cause["fix"]), (code, slow == 1))
 
-    def test_amd_gpus_are_not_sampled_with_nvidia_smi(self) -> None:
+    def test_advice_for_amd_gpus_does_not_name_nvidia_smi(self) -> None:
         script = pathlib.Path(__file__).resolve().parents[2] / "tools/manual/examples/pretrain.sh"
         run("import", "auto", str(script), "--topology", "mi300x-8", "-o", "amd.json", folder=self.folder)
         job = json.loads((self.folder / "amd.json").read_text())
-        self.assertNotIn("nvidia-smi", json.dumps(verdict(self.folder, job, step(job, times=1.2))["next_measurement"]))
+        advice = json.dumps(verdict(self.folder, job, step(job, times=1.2)))
+        self.assertNotIn("nvidia-smi", advice)
+        self.assertIn("amd-smi", advice)
 
     def test_a_slowdown_that_begins_midway_excludes_settings_and_the_model(self) -> None:
         usual = 1300 * figure("expected_step_time_s", JOB)

@@ -7,6 +7,7 @@
 
 #include "sim/base/numerics/statistics.h"
 #include "sim/base/printed.h"
+#include "sim/topology/device_labels.h"
 
 namespace stepcast {
 namespace {
@@ -23,9 +24,16 @@ constexpr std::int64_t kLargeMessage = 16 << 20;
 constexpr std::string_view kSlowNetworkCauses =
     "Usual causes: NCCL uses sockets or too few NICs (see NET/ with NCCL_DEBUG=INFO), GPUDirect "
     "RDMA is off, or a link runs below its rate (ibstat)";
-constexpr std::string_view kSlowNodeCauses =
-    "Usual causes: peer-to-peer access is off (NCCL_P2P_DISABLE, ACS or an IOMMU), or links are "
-    "down or narrow (nvidia-smi topo -m, nvidia-smi nvlink -s)";
+
+std::string slow_node_causes(const CollectiveSample& sample) {
+  Device device;
+  device.generation = sample.generation;
+  return std::string(
+             "Usual causes: peer-to-peer access is off (NCCL_P2P_DISABLE, ACS or an IOMMU), or "
+             "links are down or narrow ") +
+         (vendor_of(device) == "amd" ? "(amd-smi topology, amd-smi xgmi)"
+                                     : "(nvidia-smi topo -m, nvidia-smi nvlink -s)");
+}
 
 /// Selects the large-message measurements among the inter-node samples if `between_nodes`, or else
 /// among the intra-node ones. A large message has at least kLargeMessage bytes, and at least 1/8 of
@@ -166,7 +174,7 @@ std::vector<Note> learn_shortfalls(const Samples& samples, NetworkProfile& profi
                               marked_slowdown(slowdown).c_str(), 100 * share),
               .fields = {{"links", between_nodes ? "inter_node" : "intra_node"},
                          slowdown_field(slowdown)}},
-             between_nodes ? kSlowNetworkCauses : kSlowNodeCauses);
+             between_nodes ? std::string(kSlowNetworkCauses) : slow_node_causes(*links.front()));
     }
     for (const Note& finding : slow_collectives(large, profile)) report(finding);
   }

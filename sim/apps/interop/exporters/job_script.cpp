@@ -14,6 +14,7 @@
 #include "sim/frameworks/framework_check.h"
 #include "sim/plan/step_flops.h"
 #include "sim/stepcast.h"
+#include "sim/topology/device_labels.h"
 #include "sim/topology/faults.h"
 
 namespace stepcast {
@@ -209,8 +210,9 @@ std::map<std::string, std::string> network_environment(const Topology& topology)
 std::vector<std::string> assumed_conditions(const Scenario& scenario) {
   std::vector<std::string> lines;
   if (const double watts = scenario.stack.power_limit_watts; watts > 0)
-    lines.push_back("The prediction assumes a power limit of " + to_text(Watts(watts)) +
-                    " (nvidia-smi -pl).");
+    lines.push_back(
+        "The prediction assumes a power limit of " + to_text(Watts(watts)) +
+        (vendor_of(scenario.topology.device) == "amd" ? " (amd-smi set)." : " (nvidia-smi -pl)."));
   const CollectiveChoices& choices = scenario.network_profile.choices;
   if (!choices.overrides.empty() ||
       !std::ranges::all_of(choices.by_kind, &CollectiveChoice::is_free))

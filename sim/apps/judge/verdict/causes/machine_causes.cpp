@@ -7,6 +7,7 @@
 #include "sim/base/numerics/portable_math.h"
 #include "sim/frameworks/accelerate_rules.h"
 #include "sim/report/verdict.h"
+#include "sim/topology/device_labels.h"
 #include "sim/workload/recorded_step.h"
 
 namespace stepcast::faults {
@@ -19,6 +20,19 @@ double used_memory_share(const Published& measured, const Report& report) {
   const auto memory = verdict_of(measured, report).memory;
   return report.memory[report.fullest_stage].occupied_share() *
          (memory && !measured.memory_is_partial() ? memory->ratio() : 1);
+}
+
+/// The commands of the GPU vendor's tool that the fixes name.
+struct SmiCommands {
+  std::string links, throttling, power, processes;
+};
+
+SmiCommands smi_commands(const Scenario& scenario) {
+  if (vendor_of(scenario.topology.device) == "amd")
+    return {"amd-smi topology", "amd-smi metric", "amd-smi static and amd-smi metric",
+            "amd-smi process"};
+  return {"nvidia-smi topo -m", "nvidia-smi -q -d PERFORMANCE",
+          "nvidia-smi -q -d POWER,PERFORMANCE", "nvidia-smi"};
 }
 
 }  // namespace
@@ -73,7 +87,8 @@ std::vector<CauseKind> link_causes(const Scenario& scenario, const Library& libr
                           .name = "links in a node",
                           .scope = kEnvironment,
                           .weight = has_nvlink ? 0.5 : 1.5,
-                          .fix = "Check nvidia-smi topo -m and the width of the PCIe links. Unset "
+                          .fix = "Check " + smi_commands(scenario).links +
+                                 " and the width of the PCIe links. Unset "
                                  "NCCL_P2P_DISABLE, and turn off ACS.",
                           .forms = {{only_if(has_nvlink, 1),
                                      "links in a node at {} of their rate (no P2P)",
@@ -119,20 +134,21 @@ std::vector<CauseKind> device_causes(const Scenario& scenario) {
                    {1, "all kernels at {} of the profile's speed", slow_all_kernels,
                     factors_between(0.9, 0.7, 0.2), kRate}}},
     };
+  const SmiCommands smi = smi_commands(scenario);
   return {
       {.code = "slow_rank",
        .name = "one slow GPU",
        .scope = kOneDevice,
        .weight = straggler,
        .jitter = {0.3, 0.15},
-       .fix = "Read why it is throttled in nvidia-smi -q -d PERFORMANCE, or exclude its node.",
+       .fix = "Read why it is throttled in " + smi.throttling + ", or exclude its node.",
        .forms = {{1, "one GPU at {} of its speed", slow_all_kernels, factors_between(1.1, 1.5, 6),
                   kRate, one_rank}}},
       {.code = "clock_limit",
        .name = "a power limit",
        .scope = kEnvironment,
-       .fix = "Read the limit and the reasons for throttling in nvidia-smi -q -d "
-              "POWER,PERFORMANCE. Raise the limit, reset locked clocks, or improve the cooling.",
+       .fix = "Read the limit and the reasons for throttling in " + smi.power +
+              ". Raise the limit, reset locked clocks, or improve the cooling.",
        .forms = {{1, "all GPUs throttled to {} of their clock", slow_tensor_cores,
                   factors_between(1.1, 1.4, 5), kRate, lower_clock}}},
       {.code = "shared_gpu",
@@ -140,8 +156,8 @@ std::vector<CauseKind> device_causes(const Scenario& scenario) {
        .scope = kEnvironment,
        .weight = 0.5,
        .jitter = {0.7, 0.2},
-       .fix = "List the GPU's processes with nvidia-smi, and check that each rank selects its own "
-              "device.",
+       .fix = "List the GPU's processes with " + smi.processes +
+              ", and check that each rank selects its own device.",
        .forms = {{0.7,
                   "a shared GPU, which cuts the speed to {}",
                   {},

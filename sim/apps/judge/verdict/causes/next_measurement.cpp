@@ -132,8 +132,9 @@ std::vector<NextMeasurement> possible_measurements(const MeasuredRun& run, bool 
     return all;
   }
   const std::string samples = unused_file_name("gpus", ".csv");
+  const bool on_amd = vendor_of(run.scenario.topology.device) == "amd";
   offer(
-      on_gpus && vendor_of(run.scenario.topology.device) != "amd",
+      on_gpus && !on_amd,
       {"nvidia_smi",
        spans_nodes ? 5.0 : 2.0,
        spans_nodes ? "Sample the GPUs of each node while the job trains, and concatenate the files"
@@ -147,7 +148,8 @@ std::vector<NextMeasurement> possible_measurements(const MeasuredRun& run, bool 
                "synthetic-data=TIME",
                {&kSyntheticData}});
   const std::string benchmark =
-      "In the job's environment, run all_reduce_perf -b 1G -e 1G of nccl-tests on ";
+      std::string("In the job's environment, run all_reduce_perf -b 1G -e 1G of ") +
+      (on_amd ? "rccl-tests on " : "nccl-tests on ");
   offer(on_gpus && spans_nodes, {"nccl_tests",
                                  15,
                                  benchmark + "all " + counted(ranks, "GPU") +
