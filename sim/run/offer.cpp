@@ -19,10 +19,12 @@ double paid_hours(const Offer& offer, const RunSettings& settings, double hours)
   return offer.term == Term::kBlock ? std::ceil(paid / 24 * (1 - kRounding)) * 24 : paid;
 }
 
-OwnedHour hour_of_own(const Offer& offer, const RunStep& step, double billed_per_node,
-                      DollarsPerJoule electricity, double usage_effectiveness) {
+OwnedHour hour_of_own(const Offer& offer, const RunStep& step, Dollars capital_per_node,
+                      double billed_per_node, DollarsPerJoule electricity,
+                      double usage_effectiveness) {
   Ownership own = *offer.ownership;
   const Watts per_node = own.power_per_gpu * own.gpus_per_node + step.power / step.nodes;
+  own.capital = capital_per_node;
   own.gpus_per_node = billed_per_node;
   own.power_per_gpu =
       per_node / billed_per_node *
@@ -72,8 +74,12 @@ Bill bill_of(const Offer& offer, const RunSettings& settings, const RunStep& ste
     const double per_node = std::max(std::ceil(step.gpus_per_node), step.installed_per_node);
     const double nodes =
         std::max(step.nodes + static_cast<double>(settings.spare_nodes), bill.gpus / per_node);
-    bill.capital = offer.ownership->capital * nodes;
-    bill.owned = hour_of_own(offer, step, bill.gpus / nodes, electricity, usage_effectiveness);
+    const double per_machine = offer.gpus_per_machine();
+    const double machines =
+        per_machine > 0 ? std::ceil(std::round(bill.gpus) / per_machine) : nodes;
+    bill.capital = offer.ownership->capital * machines;
+    bill.owned = hour_of_own(offer, step, offer.ownership->capital * (machines / nodes),
+                             bill.gpus / nodes, electricity, usage_effectiveness);
     bill.price = (bill.owned->capital + bill.owned->operation) / in_use + bill.owned->energy;
   }
   bill.paid_hours = paid_hours(offer, settings, bill.run.time.value() / kHour);

@@ -83,6 +83,11 @@ struct Offer {
   std::string source;
 
   bool has_price() const { return ownership || price > DollarsPerHour{}; }
+  /// Returns the number of GPUs that the capital of a user's offer buys, or 0 if it buys a node of
+  /// the topology.
+  double gpus_per_machine() const {
+    return ownership && !file.empty() ? ownership->gpus_per_node : 0;
+  }
 };
 
 /// Returns whether `field` belongs to some terms only, and not to the one named `term`.

@@ -85,10 +85,32 @@ TEST(PriceLists, AUnitThatOverridesPartOfTheHeadingGetsAWarning) {
   EXPECT_NE(notes.find("\"nodes\" overrides the heading"), std::string::npos) << notes;
 }
 
-TEST(PriceLists, TheCapitalOfAMachineThatIsSmallerThanANodeGetsAWarning) {
-  std::string notes;
-  reading_of("GPU,Term,Capital,Years,GPUs per node,Nodes\nH100,owned,150000,4,4,2", &notes);
-  EXPECT_NE(notes.find("the capital buys 4"), std::string::npos) << notes;
+TEST(PriceLists, TheCapitalBuysOneMachineOfTheStatedSize) {
+  const ScratchFolder folder;
+  const auto expect_machines = [&](const std::string& size, double nodes, double gpus_per_node,
+                                   double installed, double machines) {
+    const std::string file = folder.write(
+        "q.csv", "Term,Capital,Years,GPU,GPUs per node,Nodes\nowned,150000,4," + size + "\n");
+    RunSettings run;
+    run.tokens = 1'000'000'000;
+    const RunStep step{.time = Seconds(1),
+                       .tokens = 1e6,
+                       .nodes = nodes,
+                       .gpus_per_node = gpus_per_node,
+                       .power = Watts(0),
+                       .installed_per_node = installed};
+    const Bill bill =
+        bill_of(load_offers(file, kQuoteLibrary).at(0), run, step, DollarsPerJoule(0), 1);
+    EXPECT_EQ(bill.capital, Dollars(150000 * machines)) << size;
+    // Without interest and electricity, the capital is spread over 4 years of 8,760 hours.
+    EXPECT_NEAR(bill.money.value() / bill.paid_hours, 150000 * machines / (4 * 8760), 1e-9) << size;
+  };
+  expect_machines("H100,8,2", 2, 8, 8, 2);
+  expect_machines("H100,4,1", 1, 4, 8, 1);
+  expect_machines("H100,4,2", 1, 8, 8, 2);
+  expect_machines("H100,4,3", 2, 6, 8, 3);
+  expect_machines("H100,16,1", 2, 8, 8, 1);
+  expect_machines("GB200,4,18", 1, 72, 72, 18);
 }
 
 TEST(PriceLists, PcieAsTheInterconnectOfAnSxmModuleGetsAWarning) {

@@ -125,9 +125,12 @@ std::vector<Offer> offers_of_table(const std::string& path, const Library& libra
   };
   const QuoteSheet sheet = read_quote_sheet(path, offer_keys(), library, note);
   Problems problems;
-  std::vector<Offer> offers =
-      read_offers(document_of(sheet, quoted_offers(sheet, library, note)).root(), problems);
+  const std::vector<QuotedOffer> quoted = quoted_offers(sheet, library, note);
+  std::vector<Offer> offers = read_offers(document_of(sheet, quoted).root(), problems);
   raise_for_table(problems);
+  for (std::size_t i = 0; i < offers.size(); ++i)
+    if (std::optional<Ownership>& own = offers[i].ownership)
+      own->gpus_per_node = static_cast<double>(quoted[i].machine_gpus);
   if (!has_dates(sheet))
     for (Offer& offer : offers) offer.valid_on = {};
   return offers;

@@ -545,6 +545,7 @@ class SheetReader {
                              ", all of which are paid; for a limit, use a column \"max_gpus\"");
     }
     if (instance == 0 && is_per_instance) instance = node_size(price);
+    if (instance != price.gpu.node_gpus) offer.machine_gpus = instance;
     std::int64_t unit = instance;
     if (least > std::max<std::int64_t>(unit, 1)) {
       unit = least;
@@ -566,9 +567,6 @@ class SheetReader {
           "a job is taken to use only one of the instances that are smaller than a node; a column "
           "\"max_gpus\" changes that");
     } else if (is_part && gpus != instance) {
-      if (!price.row.field("capital").empty())
-        state(price.row, "the capital buys " + counted(instance, "GPU") +
-                             ", but is taken as the price of a whole node, so the cost is too low");
       state(price.row, "instances of " + counted(instance, "GPU") + " are predicted as nodes of " +
                            std::to_string(price.gpu.node_gpus) +
                            "; for their real network, name a topology file in place of the GPU");

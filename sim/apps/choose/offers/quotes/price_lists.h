@@ -19,6 +19,9 @@ struct QuotedOffer {
   const CsvRecord* record = nullptr;  ///< the offer's row in the sheet
   std::map<std::string, std::string> texts = {};
   std::map<std::string, double> numbers = {};
+  /// The GPUs of one machine, if the row states another number than the topology's node has; else
+  /// 0.
+  std::int64_t machine_gpus = 0;
 };
 
 /// Returns one offer for each price in `sheet`. Calls `note` for each assumption about an ambiguous
