@@ -450,5 +450,28 @@ TEST(TypedMeasurement, EachOfferedReadingSettlesTheQuestion) {
   }
 }
 
+TEST(AnyLog, APauseCountsTheDaysOfADateInAnyOrder) {
+  // Reports are 20 s apart. Those after the 15th have the second date, and the same time of day.
+  const auto paused_days = [](const std::string& before, const std::string& after) {
+    const std::string line = " $t(20) step $n(10) loss 2.1 2.001 s/step\n";
+    const LogMeasurement log =
+        measured_text(expanded_reports(before + line, 1, 15) + expanded_reports(after + line, 16));
+    double seconds = 0;
+    for (const StepInterval& interval : log.times.intervals) seconds += interval.untimed.value();
+    return std::lround(seconds / 86400);
+  };
+  EXPECT_EQ(paused_days("2026-03-01", "2026-03-03"), 2);
+  EXPECT_EQ(paused_days("03/01/2026", "03/01/2026"), 0);
+  EXPECT_EQ(paused_days("03/01/2026", "03/03/2026"), 2);
+  EXPECT_EQ(paused_days("01.03.2026", "03.03.2026"), 2);
+  EXPECT_EQ(paused_days("26-03-01", "26-03-03"), 2);
+  EXPECT_EQ(paused_days("31/03/26", "01/04/26"), 1);
+  EXPECT_EQ(paused_days("12/31/2026", "01/02/2027"), 2);
+  EXPECT_EQ(paused_days("12/31", "01/02"), 2);
+  EXPECT_EQ(paused_days("02/28", "03/01"), 1);
+  EXPECT_EQ(paused_days("02/29", "03/01"), 1);
+  EXPECT_EQ(paused_days("Mar 30", "Apr 2"), 3);
+}
+
 }  // namespace
 }  // namespace stepcast

@@ -73,6 +73,11 @@ std::optional<LogField> take_time_of_day(std::string_view& text, std::chrono::ye
   return time;
 }
 
+UncertainDate uncertain_date(int first, int second, int third) {
+  return {static_cast<std::uint8_t>(first % 100), static_cast<std::uint8_t>(second % 100),
+          static_cast<std::uint8_t>(third % 100)};
+}
+
 /// Returns the number of the month that `word` names or abbreviates, or 0.
 int month_named(std::string_view word) {
   static constexpr std::string_view kMonths[] = {"January",   "February", "March",    "April",
@@ -104,8 +109,10 @@ std::optional<LogField> take_date_with_month_name(std::string_view label, std::s
   while (kGap.has(char_at(rest, 0))) rest.remove_prefix(1);
   const auto date = digits_at(rest) == 4 ? std::chrono::year(take_part()) / month / day
                                          : std::chrono::year_month_day{};
-  const std::optional<LogField> time = take_time_of_day(rest, date);
-  if (time) text = rest;
+  std::optional<LogField> time = take_time_of_day(rest, date);
+  if (!time) return {};
+  if (!date.ok()) time->date = uncertain_date(month, day, 0);
+  text = rest;
   return time;
 }
 
@@ -128,10 +135,11 @@ std::optional<LogField> take_date(std::string_view& text) {
   const std::size_t gap = rest.substr(0, 4).find_first_not_of(" T,_-:|][");
   if (gap == std::string_view::npos || (count == 2 && digits_at(rest, gap) != 2)) return {};
   rest.remove_prefix(gap);
-  const std::optional<LogField> time =
+  std::optional<LogField> time =
       take_time_of_day(rest, first == 4 ? std::chrono::year(parts[0]) / parts[1] / parts[2]
                                         : std::chrono::year_month_day{});
   if (!time || (count == 2 && time->resolution > 1)) return {};
+  if (first < 4) time->date = uncertain_date(parts[0], parts[1], parts[2]);
   text = rest;
   return time;
 }
@@ -175,6 +183,33 @@ std::optional<LogField> take_dated_time(std::string_view label, std::string_view
   if (!date && (label.empty() || label == "time" || label == "timestamp"))
     date = take_date_without_colons(text);
   return date;
+}
+
+int days_between(const UncertainDate& from, const UncertainDate& to) {
+  if (from == to) return 0;
+  // The positions of the year, the month and the day.
+  static constexpr std::array<std::size_t, 3> kOrders[] = {{2, 0, 1}, {2, 1, 0}, {0, 1, 2}};
+  std::optional<int> closest;
+  for (const std::array<std::size_t, 3>& order : kOrders) {
+    const auto read = [&](const UncertainDate& date, int more_years) {
+      return std::chrono::year(2000 + date[order[0]] + more_years) / date[order[1]] /
+             date[order[2]];
+    };
+    const auto consider = [&](int years_of_from, int years_of_to) {
+      const auto first = read(from, years_of_from), last = read(to, years_of_to);
+      if (!first.ok() || !last.ok()) return;
+      const auto days =
+          static_cast<int>((std::chrono::sys_days(last) - std::chrono::sys_days(first)).count());
+      if (!closest || std::abs(days) < std::abs(*closest)) closest = days;
+    };
+    consider(0, 0);
+    // Dates without a year may be in a leap year or not, or on both sides of a New Year.
+    if (from[order[0]] != 0 || to[order[0]] != 0) continue;
+    consider(1, 1);
+    consider(1, 2);
+    consider(2, 1);
+  }
+  return closest.value_or(0);
 }
 
 double take_leading_days(std::string_view& text) {

@@ -5,6 +5,7 @@
 // has a time stamp, "step" with a total, "loss", "ms/step" and "eta".
 #pragma once
 
+#include <array>
 #include <optional>
 #include <unordered_map>
 #include <vector>
@@ -14,6 +15,10 @@
 
 namespace stepcast {
 
+/// The numbers of a date such as "03/01/26", whose order is uncertain. A year has two digits, and
+/// is 0 if it is missing. All numbers are 0 if there is no such date.
+using UncertainDate = std::array<std::uint8_t, 3>;
+
 struct LogField {
   const FieldMeaning* meaning = nullptr;  ///< owned by the FieldScanner
   double value = 0;
@@ -21,6 +26,7 @@ struct LogField {
   double total = 0;       ///< the 500 of "20/500"; 0: none
   double utc_offset = 0;  ///< the seconds that were subtracted from a time stamp for its time zone
   bool may_be_minutes = false;  ///< A time stamp such as "14:10" may be a time of day.
+  UncertainDate date = {};      ///< the date of a time stamp whose `value` is only the time of day
 };
 
 /// The fields of one report, and what the words around them say.

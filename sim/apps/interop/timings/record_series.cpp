@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "sim/apps/interop/timings/log_clocks.h"
 #include "sim/apps/interop/timings/series_rows.h"
 #include "sim/base/text_encoding.h"
 
@@ -91,8 +92,12 @@ SeriesRow SeriesBuilder::row_of(const LogRecord& record, const RecordPlace& plac
     const double scale = columns[c].meaning.unit.scale;
     const double factor = scale > 0 && meaning.unit.scale > 0 ? meaning.unit.scale / scale : 1;
     const bool is_inverse = columns[c].meaning.unit.measure != meaning.unit.measure;
-    const double value =
+    double value =
         is_inverse ? 1 / (field.value * meaning.unit.scale * scale) : factor * field.value;
+    if (field.date != UncertainDate{}) {
+      columns[c].days += days_between(std::exchange(columns[c].date, field.date), field.date);
+      value += 86400.0 * columns[c].days;
+    }
     if (std::isfinite(value)) row.cells[c] = {value, value};
     if (!is_inverse)
       columns[c].resolution = std::min(columns[c].resolution, factor * field.resolution);

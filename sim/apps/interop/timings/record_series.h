@@ -14,6 +14,8 @@ struct SeriesColumn {
   double resolution = 0;        ///< the finest resolution of its values
   double utc_offset = 0;        ///< the LogField::utc_offset of its last value
   bool may_be_minutes = false;  ///< whether LogField::may_be_minutes holds for all values
+  UncertainDate date = {};      ///< the last LogField::date
+  std::int32_t days = 0;        ///< the days from the first date to `date`
 
   /// Returns whether `value` is a measurement. A speed of 0 is a placeholder, unlike a wait of 0.
   bool is_measured(double value) const {
