@@ -48,17 +48,19 @@ bool have_same_name(const char* a, const char* b) {
 }
 
 /// Calls `start` with a copy of `environment` that preloads this library and has its settings.
+/// `library_path`, unless it is null, replaces the variable LD_LIBRARY_PATH.
 template <class Start>
-auto with_settings(Words environment, const Start& start) {
+auto with_settings(Words environment, const Start& start, const char* library_path = nullptr) {
   const std::size_t count = count_of(environment);
-  auto** const all = static_cast<const char**>(alloca((count + Settings::kVariables + 2) * 8));
+  auto** const all = static_cast<const char**>(alloca((count + Settings::kVariables + 3) * 8));
   const char** end = all;
   const char* others = "";
   for (std::size_t i = 0; i < count; ++i)
     if (starts_with(environment[i], kPreload))
       others = environment[i] + std::strlen(kPreload);
-    else
+    else if (library_path == nullptr || !starts_with(environment[i], kLibraryPath))
       *end++ = environment[i];
+  if (library_path != nullptr) *end++ = library_path;
   for (const char* const variable : settings().variables) {
     bool is_missing = variable != nullptr;
     for (std::size_t i = 0; i < count && is_missing; ++i)
@@ -85,23 +87,6 @@ auto with_settings(Words environment, const Start& start) {
       .append(found.folders.text())
       .append(*given == 0 ? "" : ":")
       .append(given);
-}
-
-/// Calls `start` with `environment`, or with a copy in which the loader finds the redirected
-/// libraries that `program` needs.
-template <class Start>
-int with_libraries(const char* program, Words environment, const Start& start) {
-  const Path variable =
-      redirects() && program != nullptr ? library_path_for(program, environment) : Path();
-  if (variable.empty() || variable.is_too_long()) return start(environment);
-  const std::size_t count = count_of(environment);
-  auto** const all = static_cast<const char**>(alloca((count + 2) * 8));
-  const char** end = all;
-  for (std::size_t i = 0; i < count; ++i)
-    if (!starts_with(environment[i], kLibraryPath)) *end++ = environment[i];
-  *end++ = variable.text();
-  *end = nullptr;
-  return start(const_cast<Words>(all));
 }
 
 /// Restores LD_PRELOAD and this library's other environment variables in `environ`, which system()
@@ -142,9 +127,10 @@ struct Shebang {
   char *interpreter = nullptr, *argument = nullptr;
 };
 
-/// Returns whether the file at the real path `program` is a script whose interpreter is redirected,
-/// as in a new virtual environment. The kernel would not find that interpreter.
-[[gnu::noinline]] bool has_redirected_interpreter(const char* program, Shebang& found) {
+/// Returns whether the file at the real path `program` is a script that the kernel would start
+/// wrongly: it would not find a redirected interpreter, as in a new virtual environment, and would
+/// pass the real path of a redirected script as its name.
+[[gnu::noinline]] bool needs_own_start(const char* program, bool is_redirected, Shebang& found) {
   const KeepErrno kept;
   if (!redirects() || kernel::access(program, X_OK) != 0) return false;
   const kernel::File file(program, O_RDONLY | O_NONBLOCK);
@@ -157,7 +143,7 @@ struct Shebang {
   if (found.interpreter == nullptr) return false;
   found.argument += std::strspn(found.argument, " \t");
   Place place;
-  return locate(AT_FDCWD, found.interpreter, true, place) && !place.is_as_given;
+  return is_redirected || (locate(AT_FDCWD, found.interpreter, true, place) && !place.is_as_given);
 }
 
 /// Calls start(path, words, environment) with the program's path after file redirection, and with
@@ -168,14 +154,16 @@ int starting(const char* path, bool is_searched, Words words, Words environment,
   const Path found = is_searched ? searched(path) : Path();
   const char* program = is_searched ? found.text() : path;
   const auto start_real = [&](int, const char* real) {
-    return with_libraries(program, environment, [&](Words extended) {
-      return with_settings(extended, [&](Words complete) { return start(real, words, complete); });
-    });
+    const Path libraries =
+        redirects() && program != nullptr ? library_path_for(program, environment) : Path();
+    return with_settings(
+        environment, [&](Words complete) { return start(real, words, complete); },
+        libraries.empty() || libraries.is_too_long() ? nullptr : libraries.text());
   };
   if (is_searched && std::strchr(program, '/') == nullptr) return start_real(AT_FDCWD, path);
   return reading(AT_FDCWD, program, true, [&](int folder, const char* real) {
     Shebang shebang;
-    if (!has_redirected_interpreter(real, shebang)) return start_real(folder, real);
+    if (!needs_own_start(real, real != program, shebang)) return start_real(folder, real);
     const std::size_t count = count_of(words);
     auto** const all = static_cast<const char**>(alloca((count + 4) * 8));
     const char** end = all;
