@@ -421,6 +421,25 @@ class OrdinaryScripts(ComparedWithARealRun):
                                        "earlier_database_reader", "earlier_lock", "one_hard_link", "trailing_slashes",
                                        "new_interpreter")
 
+    def test_a_changed_or_renamed_script_keeps_its_name(self) -> None:
+        self.mechanism = "library"
+        self.make_project()
+        for name in "changed.sh", "renamed.sh":
+            (self.project / name).write_text("#!/bin/sh -e\necho $0 $1\n")
+        (self.project / "renamed.sh").chmod(0o755)
+        self.assert_as_real("chmod +x changed.sh; ./changed.sh 1; mv renamed.sh a/new.sh; PATH=a:$PATH env new.sh 2")
+
+    def test_named_semaphores_are_shared_and_removed(self) -> None:
+        # A captured script is killed after its last step, before it can remove its semaphores.
+        name = f"semaphore-{os.getpid()}"
+        script = (f"import ctypes, os; c = ctypes.CDLL(None); name = b'/{name}'; "
+                  "print('opened', c.sem_open(name, os.O_CREAT, 0o600, 1) != 0, c.sem_open(name, 0) != 0)")
+        for setting in self.settings():
+            with setting:
+                self.make_project()
+                self.assertIn("opened True True", self.output(PYTHON, "-c", script))
+                self.assertEqual(list(pathlib.Path("/dev/shm").glob(f"*{name}")), [])
+
     def test_the_loader_finds_new_libraries(self) -> None:
         self.user, self.mechanism = USERS[-1], "library"
         self.make_project()

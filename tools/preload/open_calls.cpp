@@ -1,5 +1,6 @@
 // Wraps the functions that open files. Functions such as fopen() and mkstemp() need their own
 // wrappers, because the C library's internal calls to open() cannot be intercepted.
+#include <semaphore.h>
 #include <sys/mman.h>
 #include <sys/random.h>
 
@@ -124,6 +125,11 @@ Path shared_memory_path(const char* name) {
   return {kSharedMemoryFolder, name + std::strspn(name, "/")};
 }
 
+/// Returns the name under which the command's semaphore `name` is stored (kSemaphorePrefix).
+Path own_semaphore(const char* name) {
+  return Path(file_name(settings().shared_memory_changes)).append(name + std::strspn(name, "/"));
+}
+
 }  // namespace
 
 int open_at(int folder, const char* path, int flags, mode_t mode) {
@@ -229,6 +235,20 @@ STEPCAST_WRAP(int, shm_open, (const char* name, int flags, mode_t mode)) {
 }
 STEPCAST_WRAP(int, shm_unlink, (const char* name)) {
   return unlink(shared_memory_path(name).text());
+}
+
+STEPCAST_WRAP(sem_t*, sem_open, (const char* name, int flags, ...)) {
+  va_list others;
+  va_start(others, flags);
+  const mode_t mode = mode_in(flags & O_CREAT, others);
+  const unsigned value = (flags & O_CREAT) != 0 ? va_arg(others, unsigned) : 0;
+  va_end(others);
+  sem_t* const own = STEPCAST_NEXT(sem_open)(own_semaphore(name).text(), flags, mode, value);
+  const bool may_be_users = own == SEM_FAILED && errno == ENOENT && (flags & O_CREAT) == 0;
+  return may_be_users ? STEPCAST_NEXT(sem_open)(name, flags) : own;
+}
+STEPCAST_WRAP(int, sem_unlink, (const char* name)) {
+  return STEPCAST_NEXT(sem_unlink)(own_semaphore(name).text());
 }
 
 }  // namespace stepcast::preload

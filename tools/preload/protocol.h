@@ -38,5 +38,8 @@ inline constexpr const char* kBrokerFile = "broker";
 /// Folder listings omit names with this prefix, which stepcast uses for its scratch folders.
 inline constexpr const char* kHiddenPrefix = ".stepcast-";
 inline constexpr const char* kSharedMemoryFolder = "/dev/shm";
+/// The C library stores a named semaphore directly in /dev/shm, under this prefix. The names of the
+/// command's semaphores continue with the name of the folder that kSharedMemoryVariable names.
+inline constexpr const char* kSemaphorePrefix = "sem.";
 
 }  // namespace stepcast::preload

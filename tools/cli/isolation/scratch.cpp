@@ -93,6 +93,12 @@ void Scratch::start_cleaner() {
 void Scratch::clear() const {
   for (const fs::path& folder : {folder_, shared_memory_})
     if (!folder.empty()) remove_contents(folder);
+  if (shared_memory_.empty()) return;
+  const std::string prefix = preload::kSemaphorePrefix + shared_memory_.filename().string();
+  std::error_code ignored;
+  for (fs::directory_iterator entry(shared_memory_.parent_path(), ignored), end; entry != end;
+       entry.increment(ignored))
+    if (entry->path().filename().string().starts_with(prefix)) fs::remove(entry->path(), ignored);
 }
 
 void Scratch::remove() const {
