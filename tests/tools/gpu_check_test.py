@@ -233,6 +233,14 @@ for _ in range(2):
         self.assertEqual((parts["tests"]["state"], parts["overlap"]["why"]), ("done", "Ctrl-C"))
         self.assertIn("not run (Ctrl-C)", (self.results / "report.txt").read_text())
 
+    def test_sigterm_ends_the_part_too(self) -> None:
+        process = self.start("--only", "overlap", FAKE=json.dumps({"overlap": "hang"}))
+        while "overlap " not in self.log.read_text() and process.poll() is None:
+            time.sleep(0.05)
+        process.terminate()
+        out, err = process.communicate()
+        self.assertEqual(process.returncode, 130, out + err)
+
     def test_results_of_two_machines_are_not_mixed(self):
         self.assertEqual(self.run_check("--only", "overlap")[0], 1)
         code, _, err = self.run_check("--only", "overlap", FAKE_GPU="NVIDIA H100, GPU-2")
@@ -383,6 +391,15 @@ class Built(Fakes):
             archive.write_bytes(content)
             code, _, err = self.run_built("--only", "overlap", "--archive", archive)
             self.assertEqual((code, archive.read_bytes() == content), (3, True), err)
+
+    def test_an_archive_needs_a_folder_and_keeps_the_results_of_the_full_check(self) -> None:
+        code, _, err = self.run_built("--archive", self.root / "absent" / "results.tar.xz")
+        self.assertEqual((code, self.parts_run()), (2, []), err)
+        archive = self.root / "results.tar.xz"
+        self.run_built("--only", "overlap", "--archive", archive)
+        content = archive.read_bytes()
+        code, _, err = self.run_built("--quick", "--only", "tests", "--archive", archive)
+        self.assertEqual((code, archive.read_bytes() == content), (2, True), err)
 
     def test_an_older_archive_of_programs_is_unpacked_too(self):
         place = runpy.run_path(str(ROOT / "tools" / "gpu_built.py"))["place"]
