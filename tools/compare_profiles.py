@@ -4,15 +4,17 @@
   tools/compare_profiles.py first.json second.json [--json]
 
 Prints, by class of kernels, the median and the 90 % quantile of |second / first - 1|. Classes are those that `stepcast
-profile` prints: products with m, n, k >= 512, other products, attention, convolutions, memory-bound kernels; and "all".
-With --json {"only_in_first", "only_in_second", "classes": [{"name", "kernels", "median_abs", "p90_abs"}]}. Exit code
-3: a file is no profile, or the two have no kernel in common.
+profile` prints: products with m, n, k >= 512, other products, attention, convolutions, token mixers, memory-bound
+kernels; and "all". With --json {"only_in_first", "only_in_second", "classes": [{"name", "kernels", "median_abs",
+"p90_abs"}]}. Exit code 3: a file is no profile, or the two have no kernel in common.
 """
 import argparse
 import json
 import sys
 
 MICROSECONDS = {"ns": 1e-3, "us": 1.0, "ms": 1e3, "s": 1e6}
+# The names of the kernels of the family kMixer in sim/compute/kernel_table.cpp begin with these.
+MIXERS = ("causal_conv_", "delta_rule_", "mamba_scan_", "index_scores_", "choose_keys", "sparse_attention_")
 
 
 class NoProfile(Exception):
@@ -53,6 +55,8 @@ def read_points(path):
 
 def class_of(key):
     kernel, _, dims, _ = key
+    if kernel.startswith(MIXERS):
+        return "token mixers"
     if "gemm" in kernel:
         return "products, m, n, k >= 512" if min(dims[:3]) >= 512 else "products, smaller"
     if "convolution" in kernel:

@@ -65,6 +65,12 @@ class CompareProfiles(unittest.TestCase):
         })
         self.assertEqual((result["only_in_first"], result["only_in_second"]), (1, 0))
 
+    def test_scans_and_sparse_attention_are_token_mixers(self) -> None:
+        profile = {"points": [point(name, [1, 64], "9 us")
+                              for name in ("mamba_scan_forward", "sparse_attention_forward")]}
+        classes = json.loads(self.run_tool(profile, profile, "--json").stdout)["classes"]
+        self.assertEqual([(row["name"], row["kernels"]) for row in classes], [("token mixers", 2), ("all", 2)])
+
     def test_the_table_says_the_same(self):
         run = self.run_tool({"points": FIRST}, {"points": SECOND})
         self.assertEqual(run.returncode, 0, run.stderr)
