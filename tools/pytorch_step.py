@@ -22,6 +22,7 @@ import argparse
 import json
 import math
 import os
+import re
 import sys
 import time
 
@@ -131,10 +132,10 @@ def check_loss(loss, vocab_size):
 def peak_of(step, device, name):
     """Members of the result. A GPU that is not the scenario's has another peak."""
     words = [set(text.upper().replace("-", " ").split()) for text in (step["device"], name)]
-    chip = step["device"].split("-")[0].upper()
+    chip = {word for word in words[0] if not re.fullmatch(r"\d+(GB|W)|SXM\d?|LS", word)}
     # Boards and parts of a chip have peaks of their own.
-    same_part = all((word in words[0]) == (word in words[1]) for word in ("PCIE", "NVL", "HALF", "QUARTER"))
-    here = step["generation"] == "cpu" if device == "cpu" else chip in words[1] and same_part
+    same_part = not (words[0] ^ words[1]) & {"PCIE", "NVL", "HALF", "QUARTER", "TI", "SUPER", "LAPTOP"}
+    here = step["generation"] == "cpu" if device == "cpu" else chip <= words[1] and same_part
     if here and step["peak_flops_per_s"] > 0:
         return {"peak_of": "1 x " + step["device"], "peak_flops_per_s": step["peak_flops_per_s"]}
     return {"peak_unknown": f"this is {name}, and the scenario's topology is of {step['device']}"}
@@ -265,7 +266,7 @@ def main(arguments):
         print(refused, file=sys.stderr)
         return refused.code
     except RuntimeError as error:
-        if "out of memory" not in str(error):
+        if not re.search("out of memory|can't allocate memory", str(error)):  # on a GPU, and on a CPU
             raise
         print(f"{options.scenario}: {str(error).splitlines()[0]}", file=sys.stderr)
         return 4

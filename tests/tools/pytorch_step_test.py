@@ -73,6 +73,13 @@ class PyTorchStep(unittest.TestCase):
         self.assertFalse(known("A100-SXM-80GB", "NVIDIA A100 80GB PCIe"))
         self.assertFalse(known("H200-SXM-141GB", "NVIDIA H200 NVL"))
         self.assertFalse(known("B200-SXM-180GB", "NVIDIA GB200"))
+        self.assertTrue(known("RTX-4060-Ti-16GB", "NVIDIA GeForce RTX 4060 Ti"))
+        self.assertFalse(known("RTX-4090", "NVIDIA GeForce RTX 3060"))
+        self.assertFalse(known("RTX-4070", "NVIDIA GeForce RTX 4070 Ti SUPER"))
+
+    def test_a_failed_allocation_on_the_cpu_is_out_of_memory(self) -> None:
+        with unittest.mock.patch.object(pytorch_step, "run", lambda *_: torch.empty(2**58)):
+            self.assertEqual(pytorch_step.main(["any"]), 4)
 
     def refusal(self, *arguments, **more):
         options = argparse.Namespace(scenario=self.scenario(*arguments, **more), stepcast=STEPCAST, device="cpu",
