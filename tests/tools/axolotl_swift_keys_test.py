@@ -58,6 +58,14 @@ class Keys(Importing):
         for text, path, expected in [
             (DENSE + "gradient_checkpointing: true", "stack.checkpoint_early_stop", False),
             (DENSE + "gradient_checkpointing: true\nrl: dpo", "stack.checkpoint_early_stop", None),
+            (DENSE + "gradient_checkpointing: true\nactivation_offloading: true", "stack.checkpoint_early_stop", None),
+            (DENSE + "micro_batch_size: 2\nbatch_flattening: auto", "training.batching", None),
+            (DENSE + "micro_batch_size: 2\nbatch_flattening: auto\nflash_attention: true", "training.batching",
+             "padding_free"),
+            (DENSE + "batch_size: 4", "training.global_batch_size", 8),  # one microbatch on each of 8 GPUs
+            (DENSE + "batch_size: 4\ngradient_accumulation_steps:", "training.global_batch_size", 4 * 8),
+            (DENSE + "use_ray: false\nray_num_workers: 1", "num_gpus", 8),
+            (DENSE + "use_ray: true\nray_num_workers: 2", "num_gpus", 2),
             (DENSE + LIGER, "stack.like", "transformers"),
             (DENSE + LIGER + "liger_glu_activation: true", "stack.like", "transformers-liger"),
             (DENSE + LIGER + "use_eaft: true", "training.loss", "plain"),

@@ -76,14 +76,26 @@ void read_axolotl_adapters(Config& config, FineTune& tune) {
     assume_saved_rank(config.word("lora_model_dir"), "lora_r", tune);
 }
 
+/// Returns whether attention is one of the two that Transformers has itself, SDPA and eager.
+bool has_builtin_attention(Config& config) {
+  if (config.has("attn_implementation"))
+    return is_listed(config.word("attn_implementation"), "sdpa eager");
+  return std::ranges::none_of(config.all(), [](const Flag& flag) {
+    return is_listed(flag.name,
+                     "flash_attention flex_attention xformers_attention sage_attention") &&
+           !has_neutral_value(flag, KeyRow().neutral);
+  });
+}
+
 void read_axolotl_batching(Config& config, FineTune& tune) {
   tune.run.training.seq_len = config.count("sequence_len", 512);
   SequenceLengths& lengths = tune.lengths;
   lengths.too_long = config.choice("excess_length_strategy", kExcessLengths, "drop");
   if (config.on("pad_to_sequence_len") && !config.is_used("rl"))
     lengths.batching = Batching::kPaddedToMax;
-  if (config.word("batch_flattening") == "auto" ? tune.run.plan.micro_batch_size > 1
-                                                : config.on("batch_flattening"))
+  if (config.word("batch_flattening") == "auto"
+          ? tune.run.plan.micro_batch_size > 1 && !has_builtin_attention(config)
+          : config.on("batch_flattening"))
     lengths.batching = Batching::kPaddingFree;
   if (config.on("dpo_padding_free")) lengths.batching = Batching::kPaddingFree;
   const bool packs = config.on("sample_packing");
@@ -95,9 +107,9 @@ void read_axolotl_batching(Config& config, FineTune& tune) {
               : config.on("pretraining_sample_concatenation"))
       lengths.batching = Batching::kConcatenated;
   }
-  // Derive the accumulation steps from batch_size, which axolotl defines as the microbatch size
-  // times the accumulation steps.
-  if (config.has("batch_size") && !config.has("gradient_accumulation_steps"))
+  // batch_size is the microbatch size times the accumulation steps. It decides only if their key is
+  // empty, because a missing key has the default 1.
+  if (config.has("batch_size") && config.is_null("gradient_accumulation_steps"))
     tune.run.microbatches =
         std::max<std::int64_t>(config.size("batch_size") / tune.run.plan.micro_batch_size, 1);
 }
@@ -201,17 +213,6 @@ void read_axolotl_kernels(Config& config, FineTune& tune) {
   read_experts_implementation(config, "experts_implementation", tune);
 }
 
-/// Returns whether attention is one of the two that Transformers has itself, SDPA and eager.
-bool has_builtin_attention(Config& config) {
-  if (config.has("attn_implementation"))
-    return is_listed(config.word("attn_implementation"), "sdpa eager");
-  return std::ranges::none_of(config.all(), [](const Flag& flag) {
-    return is_listed(flag.name,
-                     "flash_attention flex_attention xformers_attention sage_attention") &&
-           !has_neutral_value(flag, KeyRow().neutral);
-  });
-}
-
 /// Gives packed sequences a dense mask under SDPA, unless its variable-length kernel applies.
 void read_axolotl_document_mask(Config& config, FineTune& tune) {
   const std::string attention = config.word("attn_implementation");
@@ -274,7 +275,10 @@ void read_axolotl_parallelism(Config& config, FineTune& tune) {
     plan.recompute = Recompute::kFull;
     const bool is_reentrant =
         !config.is_used("rl") && config.word("activation_offloading") != "hidden_states";
-    if (config.on("gradient_checkpointing_kwargs.use_reentrant", is_reentrant))
+    // To offload without adapters, Axolotl wraps the layers in PyTorch's non-reentrant checkpoint.
+    const bool is_wrapped = config.is_used("activation_offloading") && !tune.has_adapters() &&
+                            config.word("activation_offloading") != "hidden_states";
+    if (config.on("gradient_checkpointing_kwargs.use_reentrant", is_reentrant) && !is_wrapped)
       tune.set_switch("checkpoint_early_stop", false);
   }
   plan.replicas.offload_activations =
@@ -297,7 +301,8 @@ void read_axolotl_parallelism(Config& config, FineTune& tune) {
   if (config.has("dp_shard_size"))
     run.num_gpus =
         config.size("dp_shard_size") * run.shard_groups * plan.tp * plan.cp * plan.experts.ranks;
-  run.num_gpus = config.count("ray_num_workers", run.num_gpus);
+  if (const std::int64_t workers = config.count("ray_num_workers", 1); config.on("use_ray"))
+    run.num_gpus = workers;
 }
 
 }  // namespace
