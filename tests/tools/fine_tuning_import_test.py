@@ -754,6 +754,14 @@ class LaunchScripts(Importing):
         run = self.script("NPROC_PER_NODE=4 swift sft --model Qwen/Qwen3-0.6B --max_length 1023 "
                           "--sequence_parallel_size 4")
         self.assert_fields(run, {"cp": 4, "seq_len": 1024})
+        run = self.script("NPROC_PER_NODE=4 swift sft --model Qwen/Qwen3-0.6B --sequence_parallel_size 4",
+                          f"--lengths {self.write('lengths.txt', '101 1023')}")
+        self.assert_fields(run, {"cp": 4, "seq_len": 1024})
+
+    def test_the_longest_sample_is_not_the_length_of_a_packed_sequence(self) -> None:
+        command = "swift sft --model Qwen/Qwen3-0.6B --packing true"
+        self.assert_rejected(self.script(command, f"--lengths {self.write('lengths.txt', '101 333')}"), 2, "--seq-len")
+        self.assertIn("left out: max_length", self.script(command + " --max_length 512 --packing_length 4096").stderr)
 
     def test_dpo_may_add_the_loss_of_sft(self) -> None:
         self.assert_fields(self.script("swift rlhf --model Qwen/Qwen3-0.6B --loss_type sigmoid bco_pair sft"),

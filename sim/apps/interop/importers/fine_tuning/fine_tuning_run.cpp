@@ -258,13 +258,20 @@ void finish_lengths(const std::optional<DataSet>& data, FineTune& tune) {
                 {"--lengths"});
   if (options.seq_len != 0) training.seq_len = options.seq_len;
   const std::int64_t image_tokens = finish_images(data ? data->images : std::nullopt, tune);
-  const bool fills_sequences = !lengths.varies_tokens() && training.seq_len > 0;
+  if (!lengths.varies_tokens() && training.seq_len == 0)
+    throw Error(ErrorKind::kUsage,
+                "the run packs samples, but no setting gives the length of a packed sequence; add "
+                "--seq-len (ms-swift uses the model's maximum context length)",
+                {"--seq-len"});
   const std::optional<LoggedLength> logged =
       data || options.mean_length > 0 || image_tokens > 0 || !lengths.varies_tokens()
           ? std::nullopt
           : logged_length(tune);
   const double mean = logged ? logged->mean : static_cast<double>(options.mean_length);
   if (training.seq_len == 0) training.seq_len = image_tokens + limit_without_key(data, mean, tune);
+  // The frameworks pad a sequence to fit the ranks, and a plan has two pieces per rank.
+  if (const std::int64_t pieces = 2 * tune.run.plan.cp; pieces > 2)
+    training.seq_len = (training.seq_len + pieces - 1) / pieces * pieces;
   if (data) {
     lengths.listed = data->lengths;
     lengths.mean = std::accumulate(lengths.listed.begin(), lengths.listed.end(), 0.0) /
@@ -282,7 +289,7 @@ void finish_lengths(const std::optional<DataSet>& data, FineTune& tune) {
   } else if (logged) {
     use_logged_length(*logged, tune);
   } else {
-    if (!fills_sequences) tune.run.guessed.emplace_back("--lengths FILE or --mean-length N");
+    if (lengths.varies_tokens()) tune.run.guessed.emplace_back("--lengths FILE or --mean-length N");
     tune.assume("samples_at_limit",
                 "every sample has " + std::to_string(training.seq_len) +
                     " tokens, the limit; --lengths or --mean-length gives the real lengths",

@@ -42,6 +42,8 @@ void read_swift_data(Config& config, FineTune& tune) {
   const bool packs = config.on("packing");
   tune.run.training.seq_len =
       config.count(packs ? config.first_of("packing_length max_length") : "max_length", 0);
+  if (config.count("max_length", tune.run.training.seq_len) != tune.run.training.seq_len)
+    tune.leave_out("max_length: samples are limited by packing_length instead");
   tune.lengths.too_long = config.choice("truncation_strategy", kSwiftTruncations, "delete");
   if (config.on("padding_free")) tune.lengths.batching = Batching::kPaddingFree;
   if (packs) tune.lengths.batching = Batching::kPacked;
@@ -83,9 +85,6 @@ void read_swift_sequence_parallelism(Config& config, FineTune& tune) {
                      : head_ranks == 1     ? ContextExchange::kRing
                                            : ContextExchange::kTwoLevel;
   if (plan.cp_exchange == ContextExchange::kTwoLevel) plan.cp_heads = head_ranks;
-  // ms-swift pads a sequence to fit the ranks, and a plan has two pieces per rank.
-  std::int64_t& seq_len = tune.run.training.seq_len;
-  seq_len += (2 * plan.cp - seq_len % (2 * plan.cp)) % (2 * plan.cp);
 }
 
 /// Applies the kind of activation checkpoints that ms-swift selects. The sharding in `tune` must
