@@ -85,6 +85,12 @@ struct FineTune {
   NamedFiles files = {};         ///< the files as the training command sees them
 
   bool has_adapters() const { return adapters.rank > 0; }
+  bool uses_fsdp(std::int64_t version) const {
+    return distribution == Distribution::kFsdp && fsdp_version == version;
+  }
+  bool uses_zero_3() const {
+    return distribution == Distribution::kDeepspeed && run.plan.zero_stage == 3;
+  }
   /// Returns the number of GPUs. The --gpus option takes precedence over the imported files. If
   /// neither gives a number, all GPUs of one node are used.
   std::int64_t num_gpus() const {

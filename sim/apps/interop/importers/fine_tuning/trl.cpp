@@ -153,8 +153,8 @@ bool masks_joined_samples(Config& config, const FineTune& tune) {
 
 /// Returns the limit of a sample's tokens, or 0 if there is none.
 std::int64_t longest_sample(Config& config, bool is_dpo) {
-  const std::string key = config.has("max_seq_length") ? "max_seq_length" : "max_length";
-  const std::int64_t limit = config.count(key, config.is_null(key) ? 0 : 1024);
+  const std::int64_t limit = config.count(
+      "max_seq_length", config.count("max_length", config.is_null("max_length") ? 0 : 1024));
   if (!is_dpo || config.number("max_prompt_length", 0) <= 0 ||
       config.number("max_completion_length", 0) <= 0)
     return limit;
@@ -222,6 +222,13 @@ void read_trl(Config& config, FineTune& tune) {
   read_trainer_arguments(
       config, {.checkpoints = releases.has(Change::kTrlCheckpointing), .bf16 = !is_old}, tune);
   read_quantized_dtypes(config, is_dpo, tune);
+  // Under ZeRO-3, the trainers leave adapters in the model's dtype, and force reentrant
+  // checkpoints.
+  if (tune.uses_zero_3() && tune.has_adapters()) {
+    if (tune.precision && size_of(*tune.precision) == 2) tune.adapters.dtype = StateDtype::kBf16;
+    if (tune.run.plan.recompute != Recompute::kNone && releases.has(Change::kTrlDpoRewritten))
+      tune.set_switch("checkpoint_early_stop", false);
+  }
   if (masks_joined_samples(config, tune)) tune.set_switch("dense_document_mask", true);
   if (!is_dpo) return;
   config.require_one_of("loss_type", kDpoLosses);
