@@ -891,6 +891,17 @@ class TrainerOutput(Importing):
         self.assert_rejected(saved(parallelism_config={"tp_size": 2}), 6, "tp_size")
         self.assert_rejected(saved(beta=0.1, generate_during_eval=False), 6, "orpo")
         self.assert_rejected(saved(accelerator_config={"split_batches": True}), 6, "split_batches")
+        run = saved(ddp_bucket_cap_mb=1, fp8=True, pad_to_multiple_of=512)
+        self.assert_fields(run, {"bucket_size": f"{2 ** 20} B", "precision": "fp8"})
+        self.assertIn("left out: pad_to_multiple_of", run.stderr)
+        self.assert_rejected(saved(precompute_ref_log_probs=False, reference_free=True), 6, "reference_free")
+
+    def test_a_run_has_the_gpus_that_wandb_recorded(self) -> None:
+        metadata = self.write("wandb-metadata.json", {"gpu_count": 4, "args": [
+            "--model_name_or_path", "gpt2", "--per_device_train_batch_size", "2"]})
+        self.assert_fields(self.run_import(metadata), {"num_gpus": 4})
+        self.write("config.yaml", {"_name_or_path": {"value": "gpt2"}, "per_device_train_batch_size": {"value": 2}})
+        self.assert_fields(self.run_import(metadata), {"num_gpus": 4})
 
     def test_log_gives_the_size_of_the_data_set(self) -> None:
         log = self.write("train.log", "***** Running training *****\n  Num examples = 1,000\n  Num Epochs = 2\n"

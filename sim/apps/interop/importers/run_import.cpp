@@ -144,9 +144,12 @@ DescribedRun described_run(RunInput& input, std::map<std::string, std::string>& 
   } else if (WandbRun wandb = read_wandb_run(folder); wandb.has_trainer_arguments()) {
     run = read_wandb_arguments(std::move(wandb));
   } else {
-    return read_launch_script(
+    run = read_launch_script(
         {std::string(kLaunchScriptFormat), wandb.file("wandb-metadata.json"), wandb.script()},
-        std::move(further), settings, node_gpus);
+        std::exchange(further, {}), settings, node_gpus);
+    // Weights & Biases does not record the launcher, so that of the script is a placeholder.
+    run.num_gpus = run.nodes = 0;
+    std::erase_if(run.assumed, [](const Note& note) { return note.code == kGpuCountCode; });
   }
   run.files.insert(run.files.end(), further.begin(), further.end());
   return run;
@@ -270,7 +273,7 @@ FrameworkRun read_fine_tuning_input(RunInput& input) {
   FrameworkOptions& options = input.options;
   std::map<std::string, std::string> settings = input.settings;
   DescribedRun described = described_run(input, settings);
-  const std::vector<std::string> guessed = open_guesses(described, input);
+  std::vector<std::string> guessed = open_guesses(described, input);
   const std::int64_t nodes = options.num_gpus == 0 ? described.nodes : 0;
   if (options.num_gpus == 0)
     options.num_gpus = described.num_gpus;
@@ -292,6 +295,12 @@ FrameworkRun read_fine_tuning_input(RunInput& input) {
     if (const std::int64_t replica = run.plan.tp * run.plan.cp;
         counts_replicas && replica > 1 && !is_listed(run.imported_from, "ms-swift llama-factory")) {
       options.num_gpus *= replica;
+      run = read_run();
+    }
+    if (options.num_gpus == 0 && input.machine_gpus > 0 &&
+        std::ranges::any_of(run.assumed, concerns_gpu_count)) {
+      options.num_gpus = assumed_machine_gpus(input);
+      guessed.emplace_back("--gpus N");
       run = read_run();
     }
   } catch (const Error& error) {

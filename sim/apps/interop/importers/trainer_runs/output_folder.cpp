@@ -22,11 +22,12 @@ constexpr std::string_view kSavedStepArguments =
     "optim use_liger_kernel use_liger torch_compile num_train_epochs max_steps max_length "
     "max_seq_length model_max_length packing packing_strategy group_by_length overwrite_output_dir "
     "accelerator_config.split_batches accelerator_config.*.sync_each_batch label_smoothing_factor "
-    "gradient_checkpointing_kwargs.* liger_kernel_config.* torch_compile_backend";
+    "gradient_checkpointing_kwargs.* liger_kernel_config.* torch_compile_backend fp8 "
+    "ddp_bucket_cap_mb pad_to_multiple_of torch_empty_cache_steps full_determinism";
 constexpr std::string_view kSavedTrlArguments =
     "padding_free activation_offloading loss_type beta precompute_ref_log_probs disable_dropout "
     "model_init_kwargs.*dtype model_init_kwargs.attn_implementation use_liger_loss "
-    "force_use_ref_model";
+    "force_use_ref_model max_prompt_length max_completion_length reference_free";
 /// The key prefixes under which the saved Trainer arguments hold the DeepSpeed configuration. The
 /// first two have its "auto" values resolved.
 constexpr std::string_view kSavedDeepspeedPrefixes[] = {
