@@ -843,6 +843,12 @@ class LaunchScripts(Importing):
         self.assert_fields(run, {"recompute": "every 2"})
         self.assert_fields(self.launch("--lora_target_modules attn.c_proj"), {"targets": ["o_proj"]})
         self.assertIn("--set max_length=N", self.launch("", "SFTConfig(max_length=LIMIT)").stderr)
+        self.assert_fields(self.launch("--bf16", 'AutoModelForCausalLM.from_pretrained(m, attn_implementation="eager")'),
+                           {"attention": "unfused"})
+        run = self.launch("", 'SFTConfig(packing=True, packing_strategy="wrapped", loss_type="nll")')
+        self.assert_fields(run, {"batching": "concatenated", "loss": "plain"})
+        self.assert_fields(self.launch("", "DPOTrainer(DPOConfig(precompute_ref_log_probs=True))"),
+                           {"reference": "precomputed"})
         self.assert_rejected(self.launch("", "SimPOTrainer(m)"), 6, "simpo")
         self.assert_rejected(self.launch("", "get_peft_model(m, LoraConfig(use_dora=True))"), 6, "DoRA")
 

@@ -19,7 +19,8 @@ constexpr std::string_view kDefaultedKeys =
     "lora_target_modules lora_modules_to_save load_in_4bit load_in_8bit use_bnb_nested_quant "
     "packing optim per_device_train_batch_size gradient_accumulation_steps gradient_checkpointing "
     "num_train_epochs max_steps bf16 fp16 torch_dtype beta use_unsloth use_unsloth_gc use_liger "
-    "use_liger_kernel torch_compile deepspeed fsdp use_dora padding_free";
+    "use_liger_kernel torch_compile deepspeed fsdp use_dora padding_free tf32 attn_implementation "
+    "activation_offloading precompute_ref_log_probs packing_strategy loss_type";
 /// The Python classes and functions whose keyword arguments are imported as settings of the run.
 constexpr std::string_view kConfiguringCalls =
     "TrainingArguments SFTConfig DPOConfig SFTTrainer DPOTrainer LoraConfig "
@@ -192,7 +193,10 @@ Config defaults_in_code(const TrainingProgram& program) {
   if (program.has("torch_dtype=torch.float32")) dtype = "float32";
   for (const std::string& function : split_at(kLoadingCalls, " "))
     for (const Flag& flag : literal_arguments(program.code(), function))
-      if (is_listed(flag.name, "dtype torch_dtype")) dtype = flag.values.front();
+      if (is_listed(flag.name, "dtype torch_dtype"))
+        dtype = flag.values.front();
+      else if (flag.name == "attn_implementation")
+        defaults.add(flag);
   if (!defaults.has("torch_dtype") && program.is_read() && !program.has("ModelConfig"))
     defaults.add({.name = "torch_dtype",
                   .values = {dtype.empty() ? "auto" : dtype},
@@ -285,6 +289,8 @@ void add_program_defaults(const TrainingProgram& program, Config given, RunFile&
     if (!defaults.has(key) || given.has(key) ||
         (is_length && given.peek("max_length max_seq_length")) ||
         (!uses_peft && is_listed(key, "lora_* load_in_* use_dora")) || (key == "beta" && !is_dpo) ||
+        (is_listed(key, "precompute_* packing_strategy loss_type") && file.format != "trl") ||
+        (key == "attn_implementation" && defaults.word(key) == "auto") ||
         (key == "use_unsloth_gc" && !is_on("use_unsloth")) ||
         (!is_quantized && key == "use_bnb_nested_quant"))
       continue;
