@@ -462,6 +462,8 @@ TEST(ConfigValues, AReferenceIsRelativeToItsOwnKeyAndTakesNoPartOfAList) {
       kNemoConfig.with({{"model.encoder_seq_length", "${.hidden_size}"},
                         {"model.data.seq_length", "${model.encoder_seq_length}"}});
   EXPECT_EQ(run.training.seq_len, 256);
+  EXPECT_EQ(kNemoConfig.with({{"model.data.seq_length", "${..hidden_size}"}}).training.seq_len,
+            256);
   EXPECT_TRUE(
       kNemoConfig.rejects({{"trainer.devices", "${ids}"}}, "no concrete value", "ids: [4, 5]\n"));
 }

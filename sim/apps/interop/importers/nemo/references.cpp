@@ -10,6 +10,14 @@ namespace {
 /// step are much shorter.
 constexpr std::size_t kMaxResolvedBytes = 1024;
 
+/// Makes the relative reference at `at` in `text`, the value of the setting `from`, absolute. Its
+/// first dot stands for the section of `from`, and each further dot for the section above.
+void make_reference_absolute(std::string& text, std::size_t at, std::string from) {
+  for (; at < text.size() && text[at] == '.'; text.erase(at, 1))
+    from.erase(from.find('.') == std::string::npos ? 0 : from.rfind('.'));
+  text.insert(at, from.empty() ? "" : from + ".");
+}
+
 /// Returns the value of `name`, in which relative references are made absolute. Returns "" for a
 /// list, or for a value that is missing or too long.
 std::string short_value(FlagList& settings, const std::string& name) {
@@ -19,7 +27,7 @@ std::string short_value(FlagList& settings, const std::string& name) {
     return "";
   std::string text = flag->values.front();
   for (std::size_t at = 0; (at = text.find("${.", at)) < kMaxResolvedBytes; ++at)
-    text.replace(at + 2, 1, name.substr(0, name.rfind('.') + 1));
+    make_reference_absolute(text, at + 2, name);
   return text;
 }
 
@@ -37,8 +45,7 @@ std::string referenced_value(FlagList& settings, const std::string& from, std::s
     if (second.ec != std::errc{} || second.ptr != end) return "";
     return std::to_string(std::int64_t{left} * right);
   }
-  if (inside.starts_with('.'))
-    return short_value(settings, from.substr(0, from.rfind('.')) + inside);
+  if (inside.starts_with('.')) make_reference_absolute(inside, 0, from);
   // Strip the prefix "training.", under which NeMo's launcher nests the whole configuration file.
   if (inside.starts_with("training.")) inside.erase(0, inside.find('.') + 1);
   return short_value(settings, inside);
