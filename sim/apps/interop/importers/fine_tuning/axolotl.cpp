@@ -145,9 +145,8 @@ void read_axolotl_data(Config& config, FineTune& tune) {
 /// Returns whether Axolotl's check_auto_enable_lora_kernels() turns its fused LoRA kernels on. The
 /// sharding in `tune` must already be set.
 bool enables_lora_kernels(Config& config, const FineTune& tune) {
-  const bool is_fsdp1 = tune.distribution == Distribution::kFsdp && tune.fsdp_version == 1;
   return !config.is_used("rl") && !config.on("load_in_8bit") && !config.on("trust_remote_code") &&
-         !(is_fsdp1 && tune.num_gpus() > 1) &&
+         !(tune.uses_fsdp(1) && tune.num_gpus() > 1) &&
          tune.releases.has(tune.adapters.dropout > 0 ? Change::kAxolotlKernelDropout
                                                      : Change::kAxolotlLoraKernels);
 }
@@ -234,8 +233,8 @@ void read_axolotl_fp32_weights(Config& config, FineTune& tune) {
                 "adapter: qlora",
                 {{"setting", "adapter"}}, "--set");
   // Axolotl requires a DeepSpeed before 0.19, whose ZeRO-3 casts the adapters to 16 bits.
-  if (tune.distribution == Distribution::kDeepspeed && tune.run.plan.zero_stage == 3 &&
-      tune.loads_16_bits && !tune.options.versions.contains(Package::kDeepspeed))
+  if (tune.uses_zero_3() && tune.loads_16_bits &&
+      !tune.options.versions.contains(Package::kDeepspeed))
     tune.adapters.dtype = StateDtype::kBf16;
   if (tune.distribution == Distribution::kFsdp || tune.run.plan.zero_stage == 3 ||
       !tune.loads_16_bits)

@@ -104,8 +104,7 @@ void read_custom_program(Config& config, FineTune& tune) {
   if (config.on("use_unsloth")) use_unsloth(config.on("use_unsloth_gc"), tune);
   read_trainer_arguments(config, {}, tune);
   const bool has_master_weights =
-      tune.distribution == Distribution::kDeepspeed ||
-      (tune.distribution == Distribution::kFsdp && tune.fsdp_version == 1);
+      tune.distribution == Distribution::kDeepspeed || tune.uses_fsdp(1);
   if (tune.loads_16_bits && is_listed(config.word(dtype, "auto"), "auto default") &&
       (tune.has_adapters() || !has_master_weights))
     tune.assume(

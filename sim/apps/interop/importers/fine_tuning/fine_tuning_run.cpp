@@ -81,9 +81,8 @@ void finish_numbers(FineTune& tune) {
     tune.run.choices.emplace_back("attention", "efficient");
   // Only DDP and FSDP2 train the model in the dtype in which it was loaded. Under Accelerate, FSDP1
   // and DeepSpeed always add fp32 master weights.
-  const bool keeps_dtype = tune.distribution == Distribution::kDdp ||
-                           (tune.distribution == Distribution::kFsdp && tune.fsdp_version == 2);
-  if (tune.distribution == Distribution::kFsdp && tune.fsdp_version == 1 && tune.has_adapters())
+  const bool keeps_dtype = tune.distribution == Distribution::kDdp || tune.uses_fsdp(2);
+  if (tune.uses_fsdp(1) && tune.has_adapters())
     tune.assume(
         "fsdp1_like_fsdp2",
         "FSDP1 handles the adapters like FSDP2; predict's --set stack.sharding=fsdp1 adds its "
@@ -115,8 +114,8 @@ void finish_numbers(FineTune& tune) {
   // The frozen weights do not stay in fp32 with DeepSpeed, because it casts the whole model to the
   // run's precision.
   if (tune.distribution == Distribution::kDeepspeed) tune.adapters.upcast_frozen = false;
-  if (tune.distribution == Distribution::kDeepspeed && tune.run.plan.zero_stage == 3 &&
-      size_of(training.precision) == 2 && !tune.releases.has(Change::kZero3KeepsDtypes))
+  if (tune.uses_zero_3() && size_of(training.precision) == 2 &&
+      !tune.releases.has(Change::kZero3KeepsDtypes))
     tune.adapters.dtype = StateDtype::kBf16;
 }
 

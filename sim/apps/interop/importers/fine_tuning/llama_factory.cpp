@@ -140,9 +140,8 @@ void read_llama_factory_kernels(Config& config, FineTune& tune) {
 /// Sets the switches that depend on the sharding and on the batch, which must already be set.
 void read_llama_factory_switches(Config& config, FineTune& tune) {
   if (tune.run.stack == "unsloth") return;
-  const bool is_fsdp2 = tune.distribution == Distribution::kFsdp && tune.fsdp_version == 2;
   if (!config.on("disable_gradient_checkpointing") && config.on("use_reentrant_gc", true) &&
-      !is_fsdp2)
+      !tune.uses_fsdp(2))
     tune.set_switch("checkpoint_early_stop", false);
   if (!config.on("neat_packing") || !is_listed(config.word("flash_attn", "auto"), "auto sdpa"))
     return;
@@ -187,8 +186,8 @@ void read_llama_factory(Config& config, FineTune& tune) {
   read_llama_factory_switches(config, tune);
   // Keep the adapters in bf16 for an unquantized model under ZeRO-3. In other cases LLaMA-Factory
   // casts them to fp32.
-  if (tune.distribution == Distribution::kDeepspeed && tune.run.plan.zero_stage == 3 &&
-      tune.has_adapters() && tune.adapters.base_weights == Adapters().base_weights)
+  if (tune.uses_zero_3() && tune.has_adapters() &&
+      tune.adapters.base_weights == Adapters().base_weights)
     tune.adapters.dtype = StateDtype::kBf16;
   // If a LoRA run enables no mixed precision, the frozen base model computes in the checkpoint's
   // dtype. Assume that this is bf16.
