@@ -755,12 +755,12 @@ class LaunchScripts(Importing):
                           "--sequence_parallel_size 4")
         self.assert_fields(run, {"cp": 4, "seq_len": 1024})
         run = self.script("NPROC_PER_NODE=4 swift sft --model Qwen/Qwen3-0.6B --sequence_parallel_size 4",
-                          f"--lengths {self.write('lengths.txt', '101 1023')}")
+                          f"--lengths {self.write('len.json', '[101, 1023]')}")
         self.assert_fields(run, {"cp": 4, "seq_len": 1024})
 
     def test_the_longest_sample_is_not_the_length_of_a_packed_sequence(self) -> None:
         command = "swift sft --model Qwen/Qwen3-0.6B --packing true"
-        self.assert_rejected(self.script(command, f"--lengths {self.write('lengths.txt', '101 333')}"), 2, "--seq-len")
+        self.assert_rejected(self.script(command, f"--lengths {self.write('len.json', '[101, 333]')}"), 2, "--seq-len")
         self.assertIn("left out: max_length", self.script(command + " --max_length 512 --packing_length 4096").stderr)
 
     def test_dpo_may_add_the_loss_of_sft(self) -> None:
@@ -843,8 +843,8 @@ class LaunchScripts(Importing):
         self.assert_fields(run, {"recompute": "every 2"})
         self.assert_fields(self.launch("--lora_target_modules attn.c_proj"), {"targets": ["o_proj"]})
         self.assertIn("--set max_length=N", self.launch("", "SFTConfig(max_length=LIMIT)").stderr)
-        self.assert_fields(self.launch("--bf16", 'AutoModelForCausalLM.from_pretrained(m, attn_implementation="eager")'),
-                           {"attention": "unfused"})
+        run = self.launch("--bf16", 'AutoModelForCausalLM.from_pretrained(m, attn_implementation="eager")')
+        self.assert_fields(run, {"attention": "unfused"})
         run = self.launch("", 'SFTConfig(packing=True, packing_strategy="wrapped", loss_type="nll")')
         self.assert_fields(run, {"batching": "concatenated", "loss": "plain"})
         self.assert_fields(self.launch("", "DPOTrainer(DPOConfig(precompute_ref_log_probs=True))"),
