@@ -88,6 +88,11 @@ class LiveVerdict(unittest.TestCase):
         self.assertAlmostEqual(float(number.replace(",", "")) / {"s": 1, "ms": 1e3}[unit], expected,
                                delta=0.006 * expected)
 
+    def test_the_mfu_counts_the_steps_that_synchronize(self) -> None:
+        result = self.result("live", "live-tiny-diloco-dp2", "--seq-len", "8", "--steps", "6")
+        self.assertAlmostEqual(result["model_flops_per_s"] * result["verdicts"][0]["time"]["measured_s"]
+                               / result["model_flops_per_step"], 1, delta=1e-9)
+
     def test_fail_if_sets_the_exit_code(self) -> None:
         stack = json.loads((SCENARIOS / "stacks/stepcast-live.json").read_text())
         stack["costs"]["per_step"] = "50 s"

@@ -151,6 +151,13 @@ std::string why_not_judged(const LiveRun& run) {
              : "the job's steps differ, and not every kind was timed; increase --steps";
 }
 
+std::optional<Seconds> periodic_step_time(const LiveRun& run) {
+  if (!run.outcome.failure.empty()) return std::nullopt;
+  const std::vector<StepSample> samples = step_samples(run);
+  if (samples.size() < 2 || !covers_period(samples)) return std::nullopt;
+  return live_figures(run, samples).step_time;
+}
+
 MeasuredRun measured_run_of(const LiveRun& run) {
   const std::vector<StepSample> samples = step_samples(run);
   Scenario scenario = run.scenario;

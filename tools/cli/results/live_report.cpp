@@ -10,6 +10,7 @@
 #include "sim/base/quantity_text.h"
 #include "sim/base/text/text_wrap.h"
 #include "sim/plan/step_flops.h"
+#include "tools/cli/results/live_measurement.h"
 #include "tools/cli/results/live_verdict.h"
 
 namespace stepcast {
@@ -18,7 +19,7 @@ namespace {
 /// The model's FLOPs of a step in the time that it took.
 struct Utilization {
   Flops model_flops{};
-  Seconds step{};  ///< median of those that were measured
+  Seconds step{};  ///< the median, or the mean over a period of different steps
 
   FlopsPerSec rate() const { return model_flops / step; }
 };
@@ -32,7 +33,7 @@ std::optional<Utilization> utilization_of(const LiveRun& run) {
   } else {
     const LiveStepTimes times = live_step_times(run);
     if (times.seconds.empty()) return std::nullopt;
-    found.step = Seconds(median(times.seconds));
+    found.step = periodic_step_time(run).value_or(Seconds(median(times.seconds)));
   }
   return found;
 }
