@@ -61,6 +61,10 @@ class Counting(InAFolder):
         self.assertEqual(self.loop("penalty").report["counted"]["steps_seen"], 3)
         report = self.loop("penalty", "--steps", "10").report
         self.assertEqual((report["counted"]["period"], report["global_batch_size"]), (4, 3 * 8 + 4096))
+        # A stated number of steps replaces the earlier capture's, even if it is the default.
+        done = stepcast(self.folder, "capture", "run.json", "--topology", "h100", "--steps", "6", "-o", "run.json",
+                        "--json")
+        self.assertEqual(json.loads(done.stdout)["counted"]["steps_seen"], 3)
 
     def test_rollouts_are_reported_until_the_step_contains_them(self) -> None:
         self.assertIn(self.line_of("rollout") + ": 12 model calls without gradients", self.loop("rollouts").warnings[0])

@@ -36,7 +36,7 @@ struct CaptureArguments : FormatArguments {
   std::int64_t gpus = 0, tokens_per_step = 0, samples_per_step = 0, measured_steps = 0;
   /// The number of GPUs whose batch the two counts above are, or 0 if it is that of `gpus`.
   std::int64_t gpus_of_batch = 0;
-  bool closes_network = false;
+  bool closes_network = false, states_steps = false;
 };
 
 /// Returns the JSON text of the scenario file for a capture. `measured` is the JSON value for the
@@ -105,7 +105,7 @@ CaptureRecipe recipe_of(CaptureArguments& arguments, const Library& library) {
     recipe.stand_ins.insert(recipe.stand_ins.begin(), known->stand_ins.begin(),
                             known->stand_ins.end());
     recipe.force |= known->force;
-    if (recipe.max_steps == CaptureRecipe().max_steps) recipe.max_steps = known->max_steps;
+    if (!arguments.states_steps) recipe.max_steps = known->max_steps;
     if (arguments.tokens_per_step + arguments.samples_per_step == 0) {
       arguments.tokens_per_step = earlier.capture.tokens_per_step;
       arguments.samples_per_step = earlier.capture.samples_per_step;
@@ -263,6 +263,7 @@ void add_capture(Options& options, std::function<int()>& run) {
       "  stepcast tune run.json --vary batch-size=1..256\n",
       "");
   run = [arguments, &options] {
+    arguments->states_steps = options.is_given("--steps");
     arguments->topology =
         arguments->cluster.changed_topology(options, arguments->topology, arguments->gpus);
     return capture_command(*arguments);
