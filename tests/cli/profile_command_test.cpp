@@ -212,6 +212,14 @@ TEST(ProfileCommand, ATransferTakesNoOptionOfAMeasurement) {
   }
 }
 
+TEST(ProfileCommand, WarnsOfTheFlagsThatACpuScenarioDoesNotRead) {
+  const ProgramRun ran =
+      run({"--for", "live-tiny-1", "--seq-len", "8", "--rounds", "2", "--budget", "0.001", "--gpu",
+           "3", "--python", "python3", "--run-compiled", "-o", "/dev/null"});
+  for (const std::string flag : {"--gpu", "--python", "--run-compiled"})
+    EXPECT_NE(ran.err.find(flag + " has no effect"), std::string::npos) << ran.err;
+}
+
 TEST(ProfileCommand, ATransferNeedsItsSourceItsTargetAndAFile) {
   for (const std::vector<std::string>& arguments :
        std::vector<std::vector<std::string>>{{"--transfer-from", "h200"},

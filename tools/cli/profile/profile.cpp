@@ -147,7 +147,7 @@ void require_queued_launches() {
 
 /// Returns the CPU or GPU target that --device selects. With "auto", uses the scenario's kind of
 /// device. If there is no scenario either, uses a GPU if one is usable, and the CPU otherwise.
-std::unique_ptr<ProfileTarget> target_of(const ProfileArguments& arguments,
+std::unique_ptr<ProfileTarget> target_of(const ProfileArguments& arguments, const Options& options,
                                          const Library& library) {
   std::optional<Scenario> scenario;
   if (!arguments.scenario.empty())
@@ -160,10 +160,10 @@ std::unique_ptr<ProfileTarget> target_of(const ProfileArguments& arguments,
     gpu = why.empty();
     if (!gpu) std::fprintf(stderr, "profiling a CPU core instead of a GPU: %s\n", why.c_str());
   }
-  if (!gpu && !arguments.gpu_choice.as.empty())
-    print_note(warning_note("ignored_option", "--as has no effect, since this run times a CPU",
-                            {{"option", "--as"}}));
-  if (!gpu) return cpu_target(scenario, library);
+  if (!gpu) {
+    warn_of_flags("--gpu --as --quick --profile", "a profile of a CPU", options);
+    return cpu_target(scenario, library);
+  }
   if (scenario) require_cuda_gpus(*scenario);
   if (scenario && scenario->topology.device.generation == "cpu")
     throw Error(ErrorKind::kUnsupported, scenario->file + ": runs on " +
@@ -242,12 +242,13 @@ void restore_points(const DeviceProfile& earlier, DeviceProfile& profile) {
       if ((profile.*points).find(point.kernel) == nullptr) (profile.*points).set(point);
 }
 
-int measure(ProfileArguments arguments) {
+int measure(ProfileArguments arguments, const Options& options) {
+  warn_of_flags("--python --run-compiled", "a scenario that is not a capture", options);
   const bool has_default_output = arguments.output.empty() && !has_blocking_launches();
   if (has_default_output) arguments.output = new_profile_file();
   if (is_device_profile(arguments.output)) allow_update(arguments.output);
   const Library library = find_library();
-  const std::unique_ptr<ProfileTarget> target = target_of(arguments, library);
+  const std::unique_ptr<ProfileTarget> target = target_of(arguments, options, library);
   const std::unique_ptr<DeviceProfile> earlier = arguments.again
                                                      ? profile_to_update(arguments, *target)
                                                      : profile_to_extend(arguments, *target);
@@ -364,14 +365,15 @@ void resolve_profiled_job(ProfileArguments& arguments, const Options& options) {
   arguments.scenario = job.stated_source(library).as_argument(library);
 }
 
-int profile_command(const ProfileArguments& arguments) {
+int profile_command(const ProfileArguments& arguments, const Options& options) {
   if (arguments.overlap) return overlap(arguments);
   if (kind_of(arguments.scenario, {}, find_library()) == WorkloadKind::kCaptured) {
+    warn_of_flags("--as --points-within", "the profile of a capture", options);
     RecordProfileArguments of_record = arguments;
     of_record.gpu = arguments.gpu_choice.number;
     return profile_record(of_record);
   }
-  return arguments.transfer.to.empty() ? measure(arguments)
+  return arguments.transfer.to.empty() ? measure(arguments, options)
                                        : profile_from_files(arguments.transfer, arguments.output);
 }
 
@@ -500,7 +502,7 @@ void add_profile(Options& options, std::function<int()>& run) {
   run = [arguments, &options, &gpu, &as, &overlap, &quick] {
     require_gpu_for_its_options(*arguments, {&gpu, &as, &overlap, &quick});
     resolve_profiled_job(*arguments, options);
-    const int exit_code = profile_command(*arguments);
+    const int exit_code = profile_command(*arguments, options);
     StopOnSignal::end_if_terminated();
     return exit_code;
   };
