@@ -229,6 +229,16 @@ TEST(LiveTraining, MethodsTrainOnTheSameDataAndArePredictedForTheCluster) {
   EXPECT_NE(unlike.err.find("zero_stage"), std::string::npos) << unlike.err;
 }
 
+TEST(LiveTraining, MethodsWarnOfDifferentBatchesOnTheCluster) {
+  const ScratchFolder folder;
+  const std::string methods = folder.write("methods.json", R"({
+    "train": "live-tiny-1", "predict": "live-tiny-1",
+    "methods": [{"name": "a"}, {"name": "b", "predict": {"training": {"global_batch_size": 64}}}]})");
+  const ProgramRun run = run_program({STEPCAST_BINARY, "methods", methods, "--steps", "1"});
+  EXPECT_EQ(run.exit_code, 0) << run.err;
+  EXPECT_NE(run.err.find("is predicted on 64 sequences"), std::string::npos) << run.err;
+}
+
 TEST(LiveTraining, SitesDisagreeUntilTheyMeet) {
   const ScratchFolder folder;
   const std::string scenario = folder.write("sites.json", R"({

@@ -9,6 +9,7 @@
 #include "sim/stepcast.h"
 #include "tools/cli/commands.h"
 #include "tools/cli/common/memory_fit.h"
+#include "tools/cli/common/output.h"
 #include "tools/cli/live/live_batches.h"
 #include "tools/cli/live/live_device.h"
 #include "tools/cli/live/live_ranks.h"
@@ -25,18 +26,24 @@ struct MethodsArguments {
   bool json = false;
 };
 
-/// Throws unless all compared training methods use the same global batch size and sequence length.
+/// Throws unless all methods train with the same global batch size and sequence length, and warns
+/// unless they are also predicted with the same.
 void check_alike(const MethodComparison& comparison) {
   const Method& first = comparison.methods.front();
+  const auto batch_of = [](const Scenario& scenario) {
+    return std::to_string(scenario.training.global_batch_size) + " sequences of " +
+           std::to_string(scenario.training.seq_len) + " tokens";
+  };
   for (const Method& method : comparison.methods) {
-    const Training &one = first.trained.training, &other = method.trained.training;
-    if (one.global_batch_size == other.global_batch_size && one.seq_len == other.seq_len) continue;
-    throw Error(ErrorKind::kInput,
-                comparison.file + ": method \"" + method.name + "\" trains on " +
-                    std::to_string(other.global_batch_size) + " sequences of " +
-                    std::to_string(other.seq_len) + " tokens in a step, and \"" + first.name +
-                    "\" on " + std::to_string(one.global_batch_size) + " of " +
-                    std::to_string(one.seq_len) + ": their steps can't be compared");
+    const auto difference = [&](const char* verb, const Scenario Method::*scenario) {
+      return comparison.file + ": method \"" + method.name + "\" " + verb + " on " +
+             batch_of(method.*scenario) + " in a step, and \"" + first.name + "\" on " +
+             batch_of(first.*scenario) + ": their steps can't be compared";
+    };
+    if (batch_of(method.trained) != batch_of(first.trained))
+      throw Error(ErrorKind::kInput, difference("trains", &Method::trained));
+    if (batch_of(method.asked) != batch_of(first.asked))
+      print_note(warning_note("unequal_batches", difference("is predicted", &Method::asked)));
   }
 }
 
