@@ -12,7 +12,6 @@
 #include "kernels/launch/matrices.h"
 #include "kernels/launch/merged_attention.h"
 #include "kernels/launch/reference_launchers.h"
-#include "kernels/launch/sparse_products.h"
 
 namespace stepcast {
 namespace {
@@ -68,8 +67,6 @@ SwigluShape swiglu_shape(const LiveOperand& gate, const LiveOperand& value) {
                  "gate and value have rows of different widths");
   return {.rows = gate.layout.rows, .cols = gate.layout.columns, .stride = gate.layout.row_stride};
 }
-
-}  // namespace
 
 void cpu_activation_forward(const Launch& launch) {
   if (!is_vectorized(launch.arguments.function)) return reference_activation_forward(launch);
@@ -174,8 +171,6 @@ void cpu_blend(const Launch& launch) {
       });
   }
 }
-
-namespace {
 
 /// In the order of KernelKind.
 constexpr Launcher kTable[] = {

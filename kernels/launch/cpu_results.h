@@ -48,7 +48,7 @@ class AddedResult {
 
  private:
   bool direct() const;
-  const LiveOperand& result_;
+  LiveOperand result_;
   float* to_ = nullptr;
 };
 

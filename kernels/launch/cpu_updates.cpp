@@ -28,32 +28,11 @@ void round_weights(const LiveOperand& master, const LiveOperand& weight) {
   });
 }
 
-/// Gives fp32 access to an operand that a kernel updates in place. An fp32 operand is used
-/// directly. A 16-bit operand is converted into scratch memory, and finish() rounds the updated
-/// values back into the operand.
-class UpdatedFloats {
- public:
-  UpdatedFloats(const LiveOperand& operand, Scratch use) : operand_(operand), wide_(operand) {
-    if (size_of(operand.dtype) == 4) return;
-    const std::int64_t count = operand.layout.elements();
-    wide_ = {.memory = reinterpret_cast<std::byte*>(scratch(use, count)),
-             .layout = Layout::dense(1, count),
-             .dtype = Dtype::kFp32};
-    with_element_type(operand.dtype, [&]<typename T>() {
-      cpu::cast(count, elements<T>(operand), wide_.floats());
-    });
-  }
-  UpdatedFloats(const UpdatedFloats&) = delete;
-
-  float* data() const { return wide_.floats(); }
-  void finish() const {
-    if (size_of(operand_.dtype) < 4) round_weights(wide_, operand_);
-  }
-
- private:
-  const LiveOperand& operand_;
-  LiveOperand wide_;
-};
+/// Gives fp32 access to an operand that a kernel updates in place.
+AddedResult updated_floats(LiveOperand operand, Scratch use) {
+  operand.add = true;
+  return AddedResult(operand, use);
+}
 
 /// Calls update(element count, gradient, weights, state operands) for each tensor of a multi-tensor
 /// optimizer launch, with the gradient and weights in fp32. If a weight has an fp32 master copy,
@@ -65,9 +44,9 @@ void for_pieces(const Launch& launch, std::size_t moments, Update update) {
   for (std::size_t i = 1; i + operands <= launch.operands.size(); i += operands) {
     const LiveOperand &weight = launch.operands[i], &master = launch.operands[i + operands - 1];
     if (!weight) continue;
-    const UpdatedFloats weights(master ? master : weight, Scratch::kResult);
+    const AddedResult weights = updated_floats(master ? master : weight, Scratch::kResult);
     update(weight.layout.elements(), widened_floats(launch.operands[i + 1], Scratch::kVector),
-           weights.data(), &launch.operands[i + 2]);
+           weights.floats(), &launch.operands[i + 2]);
     weights.finish();
     if (master) round_weights(master, weight);
   }
@@ -81,9 +60,9 @@ void cpu_adam(const Launch& launch) {
   for_pieces(
       launch, 2,
       [&](std::int64_t count, const float* gradient, float* weights, const LiveOperand* moments) {
-        const UpdatedFloats first(moments[0], Scratch::kSum),
-            second(moments[1], Scratch::kSecondSum);
-        cpu::adam(settings, count, gradient, weights, first.data(), second.data());
+        const AddedResult first = updated_floats(moments[0], Scratch::kSum),
+                          second = updated_floats(moments[1], Scratch::kSecondSum);
+        cpu::adam(settings, count, gradient, weights, first.floats(), second.floats());
         first.finish();
         second.finish();
       });
@@ -97,8 +76,8 @@ void cpu_sgd(const Launch& launch) {
   for_pieces(
       launch, 1,
       [&](std::int64_t count, const float* gradient, float* weights, const LiveOperand* moments) {
-        const UpdatedFloats momentum(moments[0], Scratch::kSum);
-        cpu::sgd(settings, count, gradient, weights, momentum.data());
+        const AddedResult momentum = updated_floats(moments[0], Scratch::kSum);
+        cpu::sgd(settings, count, gradient, weights, momentum.floats());
         momentum.finish();
       });
 }

@@ -2,6 +2,8 @@
 // when they are read and rounded when they are written.
 #pragma once
 
+#include <vector>
+
 #include "kernels/launch/launch.h"
 
 namespace stepcast {
@@ -54,5 +56,28 @@ inline void put(const LiveOperand& operand, std::int64_t row, std::int64_t colum
 inline void clear(const LiveOperand& dense) {
   for (std::int64_t i = 0; !dense.add && i < dense.layout.elements(); ++i) write(dense, i, 0);
 }
+
+/// A dense buffer of zeros in which a kernel computes a result. finish() writes or accumulates it
+/// into the operand, which may be absent.
+template <typename T>
+class BufferedResult {
+ public:
+  explicit BufferedResult(const LiveOperand& result)
+      : result_(result), values_(static_cast<std::size_t>(result.layout.elements())) {}
+
+  T* data() { return values_.data(); }
+  void add(std::int64_t row, std::int64_t column, T value) {
+    if (result_) data()[row * result_.layout.columns + column] += value;
+  }
+  void finish() const {
+    const std::int64_t columns = result_.layout.columns;
+    for (std::int64_t i = 0; result_ && i < std::ssize(values_); ++i)
+      put(result_, i / columns, i % columns, values_[static_cast<std::size_t>(i)]);
+  }
+
+ private:
+  const LiveOperand& result_;
+  std::vector<T> values_;
+};
 
 }  // namespace stepcast

@@ -7,7 +7,6 @@
 #include "kernels/launch/merged_attention.h"
 #include "kernels/launch/reference_access.h"
 #include "kernels/launch/reference_launchers.h"
-#include "kernels/launch/sparse_products.h"
 #include "kernels/shapes/norm.h"
 #include "sim/base/error.h"
 
@@ -195,6 +194,8 @@ void reference_gated_norm_backward(const Launch& launch) {
     put(dweight, 0, c, sums[static_cast<std::size_t>(c)]);
 }
 
+namespace {
+
 void reference_rotary_forward(const Launch& launch) { rotary(launch, 1); }
 void reference_rotary_backward(const Launch& launch) { rotary(launch, -1); }
 
@@ -250,8 +251,6 @@ void reference_blend(const Launch& launch) {
     });
   }
 }
-
-namespace {
 
 /// In the order of KernelKind.
 constexpr Launcher kReferenceTable[] = {

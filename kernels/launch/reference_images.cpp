@@ -13,44 +13,23 @@
 #include "kernels/reference/pooling.h"
 
 namespace stepcast {
-namespace {
-
-/// A result as it is computed from zeros, before it is put, or added, where it belongs.
-class Computed {
- public:
-  explicit Computed(const LiveOperand& result)
-      : result_(result), values_(static_cast<std::size_t>(result.layout.elements()), 0.0F) {}
-  float* data() { return values_.data(); }
-  void finish() const {
-    for (std::size_t i = 0; i < values_.size(); ++i) {
-      const auto at = static_cast<std::int64_t>(i);
-      write(result_, at, (result_.add ? read(result_, at) : 0) + values_[i]);
-    }
-  }
-
- private:
-  const LiveOperand& result_;
-  std::vector<float> values_;
-};
-
-}  // namespace
 
 void reference_convolution_forward(const Launch& launch) {
-  Computed y(launch.operands[2]);
+  BufferedResult<float> y(launch.operands[2]);
   reference::convolution_forward(convolution_shape(launch), launch.operands[0].floats(),
                                  launch.operands[1].floats(), y.data());
   y.finish();
 }
 
 void reference_convolution_dgrad(const Launch& launch) {
-  Computed dx(launch.operands[2]);
+  BufferedResult<float> dx(launch.operands[2]);
   reference::convolution_dgrad(convolution_shape(launch), launch.operands[0].floats(),
                                launch.operands[1].floats(), dx.data());
   dx.finish();
 }
 
 void reference_convolution_wgrad(const Launch& launch) {
-  Computed dweight(launch.operands[2]);
+  BufferedResult<float> dweight(launch.operands[2]);
   reference::convolution_wgrad(convolution_shape(launch), launch.operands[0].floats(),
                                launch.operands[1].floats(), dweight.data());
   dweight.finish();
@@ -58,7 +37,7 @@ void reference_convolution_wgrad(const Launch& launch) {
 
 void reference_batch_norm_forward(const Launch& launch) {
   const auto& o = launch.operands;
-  Computed y(o[3]);
+  BufferedResult<float> y(o[3]);
   reference::batch_norm_forward(batch_norm_shape(launch), o[0].floats(), o[1].floats(),
                                 o[2].floats(), y.data(), o[4].floats(), o[5].floats());
   y.finish();
@@ -66,33 +45,33 @@ void reference_batch_norm_forward(const Launch& launch) {
 
 void reference_batch_norm_backward(const Launch& launch) {
   const auto& o = launch.operands;
-  Computed dx(o[3]), dweight(o[4]), dbias(o[5]);
+  BufferedResult<float> dx(o[3]), dweight(o[4]), dbias(o[5]);
   reference::batch_norm_backward(batch_norm_shape(launch), o[0].floats(), o[1].floats(),
                                  o[2].floats(), dx.data(), dweight.data(), dbias.data());
   dx.finish(), dweight.finish(), dbias.finish();
 }
 
 void reference_max_pooling_forward(const Launch& launch) {
-  Computed y(launch.operands[1]);
+  BufferedResult<float> y(launch.operands[1]);
   reference::max_pooling_forward(pooling_shape(launch), launch.operands[0].floats(), y.data());
   y.finish();
 }
 
 void reference_max_pooling_backward(const Launch& launch) {
-  Computed dx(launch.operands[2]);
+  BufferedResult<float> dx(launch.operands[2]);
   reference::max_pooling_backward(pooling_shape(launch), launch.operands[0].floats(),
                                   launch.operands[1].floats(), dx.data());
   dx.finish();
 }
 
 void reference_average_pooling_forward(const Launch& launch) {
-  Computed y(launch.operands[1]);
+  BufferedResult<float> y(launch.operands[1]);
   reference::average_pooling_forward(pooling_shape(launch), launch.operands[0].floats(), y.data());
   y.finish();
 }
 
 void reference_average_pooling_backward(const Launch& launch) {
-  Computed dx(launch.operands[1]);
+  BufferedResult<float> dx(launch.operands[1]);
   reference::average_pooling_backward(pooling_shape(launch), launch.operands[0].floats(),
                                       dx.data());
   dx.finish();
@@ -136,7 +115,7 @@ void reference_quantize(const Launch& launch) {
 
 void reference_dequantize(const Launch& launch) {
   const QuantizeShape shape = quantize_shape(launch);
-  Computed x(launch.operands[2]);
+  BufferedResult<float> x(launch.operands[2]);
   for (std::int64_t i = 0; i < shape.n; ++i)
     x.data()[i] = launch.operands[1].floats()[i / shape.block] *
                   static_cast<float>(codes_of(launch.operands[0])[i]);
@@ -162,7 +141,7 @@ void reference_pack_signs(const Launch& launch) {
 
 void reference_unpack_signs(const Launch& launch) {
   const QuantizeShape shape = quantize_shape(launch);
-  Computed x(launch.operands[2]);
+  BufferedResult<float> x(launch.operands[2]);
   for (std::int64_t i = 0; i < shape.n; ++i) {
     const float scale = launch.operands[1].floats()[i / shape.block];
     x.data()[i] = (launch.operands[0].bytes()[i / 8] >> i % 8 & 1) != 0 ? scale : -scale;

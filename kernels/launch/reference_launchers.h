@@ -30,12 +30,6 @@ void reference_swiglu_forward(const Launch& launch);
 void reference_swiglu_backward(const Launch& launch);
 void reference_gated_norm_forward(const Launch& launch);
 void reference_gated_norm_backward(const Launch& launch);
-void reference_rotary_forward(const Launch& launch);
-void reference_rotary_backward(const Launch& launch);
-void reference_residual_forward(const Launch& launch);
-void reference_residual_backward(const Launch& launch);
-void reference_copy(const Launch& launch);
-void reference_blend(const Launch& launch);
 // reference_updates.cpp
 void reference_adam(const Launch& launch);
 void reference_sgd(const Launch& launch);
@@ -81,6 +75,9 @@ void reference_causal_conv_forward(const Launch& launch);
 void reference_causal_conv_backward(const Launch& launch);
 void reference_scan_forward(const Launch& launch);
 void reference_scan_backward(const Launch& launch);
+// sparse_products.cpp
+void reference_sparse_gemm_forward(const Launch& launch);
+void reference_sparse_gemm_dgrad(const Launch& launch);
 // rounding.cpp
 void reference_fake_quantize(const Launch& launch);
 

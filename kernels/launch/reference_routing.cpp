@@ -17,24 +17,6 @@ std::vector<double> read_all(const LiveOperand& operand) {
   return values;
 }
 
-/// A dense fp64 buffer for a result, which finish() writes or accumulates into the operand.
-class DenseResult {
- public:
-  explicit DenseResult(const LiveOperand& result)
-      : result_(result), values_(static_cast<std::size_t>(result.layout.elements())) {}
-  double* data() { return values_.data(); }
-  void finish() const {
-    const std::int64_t columns = result_.layout.columns;
-    for (std::size_t i = 0; i < values_.size(); ++i)
-      put(result_, static_cast<std::int64_t>(i) / columns, static_cast<std::int64_t>(i) % columns,
-          values_[i]);
-  }
-
- private:
-  const LiveOperand& result_;
-  std::vector<double> values_;
-};
-
 const double* pointer(const std::vector<double>& values) {
   return values.empty() ? nullptr : values.data();
 }
@@ -43,7 +25,7 @@ const double* pointer(const std::vector<double>& values) {
 
 void reference_route_forward(const Launch& launch) {
   const auto& o = launch.operands;
-  DenseResult weights(o[2]);
+  BufferedResult<double> weights(o[2]);
   const std::vector<double> logits = read_all(o[0]), bias = read_all(o[1]);
   reference::route_forward(route_shape(launch), logits.data(), pointer(bias), weights.data(),
                            o[3].ids());
@@ -52,7 +34,7 @@ void reference_route_forward(const Launch& launch) {
 
 void reference_route_backward(const Launch& launch) {
   const auto& o = launch.operands;
-  DenseResult dlogits(o[4]);
+  BufferedResult<double> dlogits(o[4]);
   const std::vector<double> logits = read_all(o[0]), bias = read_all(o[1]),
                             dweights = read_all(o[3]);
   reference::route_backward(route_shape(launch), logits.data(), pointer(bias), o[2].ids(),
@@ -62,7 +44,7 @@ void reference_route_backward(const Launch& launch) {
 
 void reference_permute_forward(const Launch& launch) {
   const auto& o = launch.operands;
-  DenseResult rows(o[2]);
+  BufferedResult<double> rows(o[2]);
   reference::permute_forward(dispatch_shape(launch), read_all(o[0]).data(), o[1].ids(),
                              rows.data());
   rows.finish();
@@ -70,14 +52,14 @@ void reference_permute_forward(const Launch& launch) {
 
 void reference_permute_backward(const Launch& launch) {
   const auto& o = launch.operands;
-  DenseResult dx(o[2]);
+  BufferedResult<double> dx(o[2]);
   reference::permute_backward(dispatch_shape(launch), read_all(o[0]).data(), o[1].ids(), dx.data());
   dx.finish();
 }
 
 void reference_unpermute_forward(const Launch& launch) {
   const auto& o = launch.operands;
-  DenseResult y(o[3]);
+  BufferedResult<double> y(o[3]);
   reference::unpermute_forward(dispatch_shape(launch), read_all(o[0]).data(), o[1].ids(),
                                read_all(o[2]).data(), y.data());
   y.finish();
@@ -85,7 +67,7 @@ void reference_unpermute_forward(const Launch& launch) {
 
 void reference_unpermute_backward(const Launch& launch) {
   const auto& o = launch.operands;
-  DenseResult drows(o[4]), dweights(o[5]);
+  BufferedResult<double> drows(o[4]), dweights(o[5]);
   reference::unpermute_backward(dispatch_shape(launch), read_all(o[0]).data(),
                                 read_all(o[1]).data(), o[2].ids(), read_all(o[3]).data(),
                                 drows.data(), dweights.data());

@@ -32,29 +32,13 @@ std::int64_t tokens_before(const Launch& launch, std::int64_t row) {
   return std::min<std::int64_t>(in_sequence, launch.positions[static_cast<std::size_t>(row)]);
 }
 
-/// Accumulates the values of an output operand in fp64. store() rounds them to the operand's dtype.
-class SummedResult {
- public:
-  explicit SummedResult(const LiveOperand& result)
-      : result_(result), sums_(static_cast<std::size_t>(result.layout.elements())) {}
+using SummedResult = BufferedResult<double>;
 
-  void add(std::int64_t row, std::int64_t column, double value) {
-    if (result_) sums_[static_cast<std::size_t>(row * result_.layout.columns + column)] += value;
-  }
-  void add_head(std::int64_t row, std::int64_t head, const std::vector<double>& values) {
-    std::int64_t column = head * std::ssize(values);
-    for (const double value : values) add(row, column++, value);
-  }
-  void store() const {
-    const std::int64_t columns = result_.layout.columns;
-    for (std::int64_t i = 0; result_ && i < std::ssize(sums_); ++i)
-      put(result_, i / columns, i % columns, sums_[static_cast<std::size_t>(i)]);
-  }
-
- private:
-  const LiveOperand& result_;
-  std::vector<double> sums_;
-};
+void add_head(SummedResult& result, std::int64_t row, std::int64_t head,
+              const std::vector<double>& values) {
+  std::int64_t column = head * std::ssize(values);
+  for (const double value : values) result.add(row, column++, value);
+}
 
 /// Returns the convolution of one channel at one token, before SiLU.
 double convolved(const Launch& launch, std::int64_t row, std::int64_t channel) {
@@ -143,9 +127,9 @@ class ScanHead {
         gradients[kOther].add(0, head_, dot_product(doutputs[t], token.v));
         add_step_gradient(row, 0, d.gain, gradients);
       }
-      gradients[kQ].add_head(row, key_head_, d.q);
-      gradients[kK].add_head(row, key_head_, d.k);
-      gradients[kV].add_head(row, head_, d.v);
+      add_head(gradients[kQ], row, key_head_, d.q);
+      add_head(gradients[kK], row, key_head_, d.k);
+      add_head(gradients[kV], row, head_, d.v);
       for (std::int64_t i = 0; i < dims_.key_dim; ++i) {
         const double dstep = -rate_ * d.log_decay[static_cast<std::size_t>(i)];
         gradients[kALog].add(0, head_, dstep * softplus(step_logit(row, i)));
@@ -239,7 +223,7 @@ void reference_causal_conv_backward(const Launch& launch) {
         dweight.add(channel, last - back, dsum * get(x, row - back, channel));
       }
     }
-  for (const SummedResult* gradient : {&dx, &dweight, &dbias}) gradient->store();
+  for (const SummedResult* gradient : {&dx, &dweight, &dbias}) gradient->finish();
 }
 
 void reference_scan_forward(const Launch& launch) {
@@ -258,7 +242,7 @@ void reference_scan_backward(const Launch& launch) {
        launch.operands.subspan(ScanHead::kNumInputs + 2, ScanHead::kNumInputs))
     gradients.emplace_back(result);
   for_each_scan_head(launch, [&](const ScanHead& head) { head.backward(doutput, gradients); });
-  for (const SummedResult& gradient : gradients) gradient.store();
+  for (const SummedResult& gradient : gradients) gradient.finish();
 }
 
 }  // namespace stepcast

@@ -4,8 +4,6 @@
 // A packed weight first stores the two kept values of every group of four elements, and then each
 // kept value's 2-bit position within its group. For 16-bit values, this is 9/16 of the dense size.
 // The groups run either along the rows or along the columns.
-#include "kernels/launch/sparse_products.h"
-
 #include <algorithm>
 #include <array>
 #include <vector>
