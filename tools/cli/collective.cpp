@@ -2,6 +2,7 @@
 #include <memory>
 #include <vector>
 
+#include "sim/base/json_list.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
@@ -34,29 +35,10 @@ void write_channels(JsonWriter& json, int channels) {
   }
 }
 
-void write_hot_links(JsonWriter& json, const Sweep& sweep) {
-  json.key("hot_links");
-  json.begin_array();
-  for (const SweptLink& link : sweep.hot_links) {
-    json.begin_object(JsonWriter::Layout::kOneLine);
-    json.member("place", link.place);
-    json.member("link", link.name);
-    json.member("alike", link.alike);
-    json.member("busy", link.busy);
-    json.end_object();
-  }
-  json.end_array();
-}
-
 std::string to_json(const CollectiveSetup& setup, const Sweep& sweep) {
   JsonWriter json;
   json.begin_object();
-  json.member("topology", setup.topology.name);
-  json.member("network_profile", setup.network.name);
-  json.member("op", name_of(setup.op));
-  json.member("gpus", setup.gpus);
-  json.member("gpus_per_node", std::min(setup.gpus, setup.per_node));
-  if (!setup.network.note.empty()) json.member("network_note", setup.network.note);
+  write_sweep_setup(json, setup);
   json.member("route_draws", sweep.route_draws);
   json.key("results");
   json.begin_array();
@@ -75,7 +57,7 @@ std::string to_json(const CollectiveSetup& setup, const Sweep& sweep) {
     json.end_object();
   }
   json.end_array();
-  write_hot_links(json, sweep);
+  write_swept_links(json, sweep.hot_links);
   json.end_object();
   return json.text();
 }
@@ -105,9 +87,7 @@ std::string channels_text(const FlowPlan& plan) {
 }
 
 std::string to_table(const CollectiveSetup& setup, const Sweep& sweep) {
-  std::string text = "# " + std::string(name_of(setup.op)) + ", " + counted(setup.gpus, "GPU") +
-                     " of " + setup.topology.name + ", network profile " + setup.network.name +
-                     " (" + std::string(name_of(setup.network.grade)) + ")\n";
+  std::string text = sweep_heading(setup);
   text += printed("#%15s %10s %10s %8s %12s %10s %10s\n", "size", "algorithm", "protocol",
                   "channels", "time", "algbw", "busbw");
   text += printed("#%15s %10s %10s %8s %12s %10s %10s\n", "(B)", "", "", "(SMs)", "(us)", "(GB/s)",
@@ -143,8 +123,10 @@ int run_collective(SweepArguments& arguments, const Options& options) {
   if (arguments.cluster.nodes > 0 && simulated.per_node > 0)
     simulated.gpus = arguments.cluster.nodes * simulated.per_node;
   const CollectiveSetup setup = set_up_collective(simulated, sizes);
-  if (!arguments.simulated.concurrent.empty()) {
-    print(concurrent_collectives(setup, arguments.simulated.concurrent, arguments.json));
+  if (setup.op == CollectiveKind::kSendRecv)
+    warn_of_flags("--algorithm --protocol", "sendrecv", options);
+  if (!simulated.concurrent.empty()) {
+    print(concurrent_collectives(setup, simulated.concurrent, arguments.json));
     return 0;
   }
   const Sweep sweep = run_sweep(setup);
@@ -178,6 +160,36 @@ Option& add_live_options(Options& options, LiveSweep& sweep) {
 }
 
 }  // namespace
+
+void write_sweep_setup(JsonWriter& json, const CollectiveSetup& setup) {
+  json.member("topology", setup.topology.name);
+  json.member("network_profile", setup.network.name);
+  json.member("op", name_of(setup.op));
+  json.member("gpus", setup.gpus);
+  json.member("gpus_per_node", std::min(setup.gpus, setup.per_node));
+  if (!setup.network.note.empty()) json.member("network_note", setup.network.note);
+}
+
+void write_swept_links(JsonWriter& json, const std::vector<SweptLink>& links) {
+  json.key("hot_links");
+  json.begin_array();
+  for (const SweptLink& link : links) {
+    json.begin_object(JsonWriter::Layout::kOneLine);
+    json.member("place", link.place);
+    json.member("link", link.name);
+    json.member("alike", link.alike);
+    json.member("busy", link.busy);
+    if (!link.first_gpus.empty()) write_list(json, "groups_by_first_gpu", link.first_gpus);
+    json.end_object();
+  }
+  json.end_array();
+}
+
+std::string sweep_heading(const CollectiveSetup& setup, const std::string& groups) {
+  return "# " + std::string(name_of(setup.op)) + groups + ", " + counted(setup.gpus, "GPU") +
+         " of " + setup.topology.name + ", network profile " + setup.network.name + " (" +
+         std::string(name_of(setup.network.grade)) + ")\n";
+}
 
 void add_collective(Options& options, std::function<int()>& run) {
   const auto arguments = std::make_shared<SweepArguments>();

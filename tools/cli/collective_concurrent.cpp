@@ -70,30 +70,23 @@ struct Together {
   }
 };
 
-/// A busy link and the groups on it, by their first GPUs.
-struct LoadedLink {
-  BusyLink link;
-  std::string name;
-  std::vector<std::int64_t> first_gpus;
-};
-
 struct ConcurrentResults {
   std::vector<AlikeGroups> rows;
-  std::vector<LoadedLink> hot_links;  ///< at the largest size
-  bool has_collisions = false;        ///< whether the times include the mean ECMP collisions
+  std::vector<SweptLink> hot_links;  ///< at the largest size
+  bool has_collisions = false;       ///< whether the times include the mean ECMP collisions
 };
 
-std::vector<LoadedLink> hot_links(const CollectiveSetup& setup, const Together& run,
-                                  std::int64_t size) {
+std::vector<SweptLink> hot_links(const CollectiveSetup& setup, const Together& run,
+                                 std::int64_t size) {
   const ConcurrentBench& bench = run.draw->bench;
   std::vector<std::size_t> group_of;
   const std::vector<FlowPlan> plans =
       bench.transfers(setup.network, Bytes(size), setup.settings, group_of);
-  std::vector<LoadedLink> links;
+  std::vector<SweptLink> links;
   for (const BusyLink& link :
        busiest_links(run.draw->fabric, setup.network, plans, run.makespan())) {
-    LoadedLink& loaded = links.emplace_back(
-        LoadedLink{.link = link, .name = run.draw->fabric.link_name(link.link), .first_gpus = {}});
+    SweptLink& loaded = links.emplace_back(SweptLink{
+        std::string(link.place), run.draw->fabric.link_name(link.link), link.alike, link.busy});
     for (const std::size_t plan : link.loaded_by) {
       const std::int64_t first = bench.groups()[group_of[plan]].front();
       if (std::ranges::find(loaded.first_gpus, first) == loaded.first_gpus.end())
@@ -140,11 +133,7 @@ std::string to_json(const CollectiveSetup& setup, const std::string& split,
                     const ConcurrentBench& bench, const ConcurrentResults& table) {
   JsonWriter json;
   json.begin_object();
-  json.member("topology", setup.topology.name);
-  json.member("network_profile", setup.network.name);
-  json.member("op", name_of(setup.op));
-  json.member("gpus", setup.gpus);
-  json.member("gpus_per_node", std::min(setup.gpus, setup.per_node));
+  write_sweep_setup(json, setup);
   json.member("concurrent", split);
   json.member("groups", static_cast<std::int64_t>(bench.groups().size()));
   json.key("results");
@@ -168,32 +157,15 @@ std::string to_json(const CollectiveSetup& setup, const std::string& split,
     json.end_object();
   }
   json.end_array();
-  json.key("hot_links");
-  json.begin_array();
-  for (const LoadedLink& loaded : table.hot_links) {
-    json.begin_object(JsonWriter::Layout::kOneLine);
-    json.member("place", loaded.link.place);
-    json.member("link", loaded.name);
-    json.member("alike", loaded.link.alike);
-    json.member("busy", loaded.link.busy);
-    json.key("groups_by_first_gpu");
-    json.begin_array(JsonWriter::Layout::kOneLine);
-    for (const std::int64_t gpu : loaded.first_gpus) json.value(gpu);
-    json.end_array();
-    json.end_object();
-  }
-  json.end_array();
+  write_swept_links(json, table.hot_links);
   json.end_object();
   return json.text();
 }
 
 std::string to_table(const CollectiveSetup& setup, const std::string& split,
                      const ConcurrentBench& bench, const ConcurrentResults& table) {
-  std::string text = "# " + std::string(name_of(setup.op)) + " in " +
-                     counted(std::ssize(bench.groups()), "group") + " at once (" + split + "), " +
-                     counted(setup.gpus, "GPU") + " of " + setup.topology.name +
-                     ", network profile " + setup.network.name + " (" +
-                     std::string(name_of(setup.network.grade)) + ")\n";
+  std::string text = sweep_heading(
+      setup, " in " + counted(std::ssize(bench.groups()), "group") + " at once (" + split + ")");
   if (table.has_collisions)
     text += std::string(
                 "# routes are hashed (ECMP): \"together\" is the slowest group, as a mean over all "
@@ -213,9 +185,10 @@ std::string to_table(const CollectiveSetup& setup, const std::string& split,
         name_of(row.outcome.alone.algorithm).data(), name_of(row.outcome.alone.protocol).data(),
         figures.alone_us, figures.time_us, figures.alone_busbw, figures.busbw, figures.slowdown);
   }
-  for (const LoadedLink& loaded : table.hot_links)
-    text += printed("# utilization at the last size: %5.1f %%  ", 100 * loaded.link.busy) +
-            loaded.name + ": " + groups_text(loaded.first_gpus) + "\n";
+  if (!setup.network.note.empty()) text += "# " + setup.network.note + "\n";
+  for (const SweptLink& loaded : table.hot_links)
+    text += printed("# utilization at the last size: %5.1f %%  ", 100 * loaded.busy) + loaded.name +
+            ": " + groups_text(loaded.first_gpus) + "\n";
   return text;
 }
 

@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "sim/base/json_writer.h"
 #include "sim/network/bench/concurrent_bench.h"
 #include "tools/cli/collective_setup.h"
 
@@ -26,6 +27,7 @@ struct SweptLink {
   std::string place, name;
   std::int64_t alike = 0;
   double busy = 0;
+  std::vector<std::int64_t> first_gpus{};  ///< with --concurrent, of each group that uses the link
 };
 
 struct Sweep {
@@ -37,6 +39,12 @@ struct Sweep {
 };
 
 Sweep run_sweep(const CollectiveSetup& setup);
+
+/// These format the parts that the answers with and without --concurrent have in common.
+void write_sweep_setup(JsonWriter& json, const CollectiveSetup& setup);
+void write_swept_links(JsonWriter& json, const std::vector<SweptLink>& links);
+/// Returns the heading of a table. `groups` follows the name of the collective.
+std::string sweep_heading(const CollectiveSetup& setup, const std::string& groups = "");
 
 /// The outcomes at message fidelity, indexed by ECMP seed, message size and group.
 using MessageSweep = std::vector<std::map<std::int64_t, std::vector<ConcurrentBench::Outcome>>>;
