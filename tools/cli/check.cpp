@@ -1,3 +1,4 @@
+#include <algorithm>
 #include <filesystem>
 #include <memory>
 #include <optional>
@@ -127,30 +128,44 @@ std::vector<Problem> with_omissions(std::vector<Problem> warnings, const Scenari
   return warnings;
 }
 
-Sound check_rl(const RlScenario& scenario) {
+/// Returns the result for a job whose plan is missing, or is only that of an RL trainer.
+Sound check_model_and_cluster(const Scenario& job, std::int64_t num_gpus, const Library& library,
+                              std::vector<Problem> warnings = {}) {
+  const auto add = [&](const std::string& part, std::vector<Problem> of_part) {
+    for (Problem& warning : of_part) {
+      if (!warning.path.starts_with(part)) warning.path.insert(0, part);
+      warnings.push_back(std::move(warning));
+    }
+  };
+  add("model.", input_warnings(job.model));
+  add("topology.", input_warnings(job.topology));
+  return {.parameters = count_parameters(job.model).total,
+          .doubts = with_parts_warnings(with_omissions(std::move(warnings), job), job.topology,
+                                        std::min(num_gpus, job.topology.num_gpus()), library)};
+}
+
+Sound check_rl(const RlScenario& scenario, const Library& library) {
   if (scenario.has_plan) {
     const RlWork work = rl_work(scenario);
     require_fit(scenario, rl_memory(scenario, work.rollout.decoder(), work.memory));
   }
-  return {.parameters = count_parameters(scenario.trainer.model).total,
-          .doubts = with_omissions(input_warnings(scenario.trainer.model), scenario.trainer)};
+  return check_model_and_cluster(scenario.trainer, scenario.num_gpus(), library);
 }
 
 /// All that `predict` does before its clocks start.
 Sound check_source(const ScenarioSource& source, const Library& library) {
   const Workload workload(source, library);
-  if (workload.kind() == WorkloadKind::kRl) return check_rl(workload.rl());
+  if (workload.kind() == WorkloadKind::kRl) return check_rl(workload.rl(), library);
   const JsonValue root =
       open_own_or_named(source.as_argument(library), library, &Library::scenario_file).root();
   if (workload.kind() == WorkloadKind::kDescribed && root.member("num_gpus") &&
       !root.member("plan")) {
     const Scenario question = source.load_open(library).scenario;
-    return {.parameters = count_parameters(question.model).total,
-            .doubts = with_omissions(
-                {{.path = "plan",
-                  .message = ": missing, so only `stepcast search` accepts this scenario; "
-                             "`stepcast search -o FILE` saves it with the best plan"}},
-                question)};
+    return check_model_and_cluster(
+        question, question.num_gpus, library,
+        {{.path = "plan",
+          .message = ": missing, so only `stepcast search` accepts this scenario; "
+                     "`stepcast search -o FILE` saves it with the best plan"}});
   }
   const Scenario scenario = source.load(library);
   Activity activity("building the programs");
@@ -290,21 +305,19 @@ std::string to_text(const Checked& checked) {
   return text;
 }
 
-void write(JsonWriter& json, const Problem& problem) {
-  json.begin_object(JsonWriter::Layout::kOneLine);
-  json.member("file", problem.file);
-  json.member("line", problem.line);
-  json.member("column", problem.column);
-  json.member("path", problem.path);
-  json.member("message", problem.message);
-  write_problem_values(json, problem);
-  json.end_object();
-}
-
 void write(JsonWriter& json, std::string_view key, const std::vector<Problem>& problems) {
   json.key(key);
   json.begin_array();
-  for (const Problem& problem : problems) write(json, problem);
+  for (const Problem& problem : problems) {
+    json.begin_object(JsonWriter::Layout::kOneLine);
+    json.member("file", problem.file);
+    json.member("line", problem.line);
+    json.member("column", problem.column);
+    json.member("path", problem.path);
+    json.member("message", problem.message);
+    write_problem_values(json, problem);
+    json.end_object();
+  }
   json.end_array();
 }
 
