@@ -33,7 +33,7 @@ void warn_of_unused_failures(const Changes& given, const ScenarioSource& job, st
   };
   if (std::ranges::none_of(given, is_of_failures)) return;
   try {
-    if (job.is_rl(library) || job.load_open(library, num_gpus).scenario.run.has_length()) return;
+    if (job.is_rl(library) || Workload(job, library).trainer(num_gpus).run.has_length()) return;
   } catch (const Error&) {
     return;  // The command reports the error, or a search completes the job.
   }
@@ -316,6 +316,7 @@ std::vector<Economy> ScenarioArguments::open_economies() const {
 }
 
 std::string ScenarioArguments::take_flag(const std::string& name) {
+  if (name == "--network") return std::exchange(cluster_.network, "");
   for (FlagValue& value : flags_)
     if (first_name(*value.flag) == name) return std::exchange(value.text, "");
   STEPCAST_CHECK(false, "no flag is called " + name);

@@ -64,7 +64,7 @@ constexpr SearchMode kNetworks = {
      .reads = {kScenarioFlags, kResult, kStepFiles, kPlanSpace, kFixedPlan,
                "--vary --networks --tokens --topologies --gpus --goal --csv --within --headroom "
                "--time-limit --exhaustive"},
-     .ignores = {"--today --price --epochs --tokens --top --variants"},
+     .ignores = {kWholeRunFlags, "--today --top --variants"},
      .advice = "networks are compared by their cost per token, for one number of GPUs"},
     search_networks};
 constexpr SearchMode kDesign = {
@@ -73,7 +73,7 @@ constexpr SearchMode kDesign = {
                "--design-network --shares --max-oversubscription --max-planes --networks --gpus "
                "--tokens --within --headroom --exhaustive --json --verbose --report --csv --output "
                "--row"},
-     .ignores = {"--price --epochs --tokens"},
+     .ignores = {kWholeRunFlags},
      .advice = "save the design with -o, and ask that with --topology FILE"},
     search_design};
 constexpr SearchMode kScriptArguments = {
@@ -126,6 +126,30 @@ const SearchMode& mode_of(const SearchArguments& arguments, const Library& libra
   return compares_clusters ? kClusters : kPlans;
 }
 
+/// Handles the flags that the mode reads, but whose meaning depends on another flag.
+void reconcile_flags(SearchArguments& arguments, const Options& options, const Library& library) {
+  ScenarioArguments& job = arguments.scenario;
+  if (options.is_given("--batch-size") && job.sets("plan.micro_batch_size") &&
+      job.kind(library) == WorkloadKind::kRl)
+    throw Error(ErrorKind::kUsage,
+                "--batch-size means --mbs here, which cannot be used for an RL search; remove it",
+                {"--batch-size"});
+  if (arguments.json) warn_of_flags("--memory", "the JSON of a search", options);
+  if (arguments.merge) warn_of_flags("--shard --workers", "--merge", options);
+  if (!arguments.networks.empty()) {
+    warn_of_flags("--network", "a comparison of --networks", options);
+    job.take_flag("--network");
+  } else if (arguments.designs_network && !job.cluster().network.empty()) {
+    arguments.networks = {job.cluster().network};
+  }
+  // Beside other clusters, --topology only says where a run was measured or what --nodes counts.
+  if ((!arguments.topologies.empty() || !arguments.offers.empty()) && !job.has_measured() &&
+      job.cluster().given_flag().empty()) {
+    warn_of_flags("--topology", "a comparison of --topologies or --offers", options);
+    job.take_flag("--topology");
+  }
+}
+
 int search_command(SearchArguments& arguments, const Options& options) {
   prepare_heap();
   arguments.require_launch_for_script();
@@ -138,12 +162,7 @@ int search_command(SearchArguments& arguments, const Options& options) {
   }
   const SearchMode& mode = mode_of(arguments, library);
   check_flags(mode.flags, options);
-  // Beside other clusters, --topology only says where a run was measured or what --nodes counts.
-  if ((!arguments.topologies.empty() || !arguments.offers.empty()) &&
-      !arguments.scenario.has_measured() && arguments.scenario.cluster().given_flag().empty()) {
-    warn_of_flags("--topology", "a comparison of --topologies or --offers", options);
-    arguments.scenario.take_flag("--topology");
-  }
+  reconcile_flags(arguments, options, library);
   return mode.run(arguments, library);
 }
 
