@@ -141,5 +141,57 @@ class EveryFlag(unittest.TestCase):
                 self.assertEqual(ignored, [])
 
 
+class FlagPairs(unittest.TestCase):
+    """Flags that have an effect alone, and none beside another flag or for one kind of job."""
+
+    SEARCH = "search job.json --effort 0.02 --tp 1 --pp 1 --mbs 2"
+
+    def setUp(self) -> None:
+        folder = pathlib.Path(tempfile.mkdtemp())
+        self.addCleanup(shutil.rmtree, folder)
+        self.worker = Worker(folder)
+
+    def printed(self, command: str, exit_code: int = 0) -> str:
+        code, output, _, errors = self.worker.run(shlex.split(command))
+        self.assertEqual(code, exit_code, errors)
+        return output + errors
+
+    def test_an_overridden_flag_gets_a_warning(self) -> None:
+        self.printed("search study.json --effort 0.02 --store s.db --shard 1/2 --workers 1")
+        for command, flag in [(f"{self.SEARCH} --json", "--memory"),
+                              (f"{self.SEARCH} --networks infiniband,ethernet", "--network tcp"),
+                              (f"{self.SEARCH} --networks infiniband,ethernet", "--allowance 9%"),
+                              ("search study.json --effort 0.02 --store s.db --merge", "--shard 0/2"),
+                              ("collective h100 --op sendrecv --max 8", "--protocol LL"),
+                              ("export training-step job.json", "--tokens 1T"),
+                              ("export simgrid-platform h100 --gpus 8", "--profile l4"),
+                              ("validate timed-job.json", "--by model")]:
+            with self.subTest(command=command, flag=flag):
+                self.assertIn(f"{flag.split()[0]} has no effect", self.printed(f"{command} {flag}"))
+        self.assertIn("no effect on one step", self.printed("predict ddp.json --allowance 9%"))
+
+    def test_a_design_keeps_the_kind_of_network(self) -> None:
+        self.assertIn("Choose InfiniBand", self.printed(f"{self.SEARCH} --design-network --network infiniband"))
+
+    def test_an_rl_search_rejects_a_microbatch_by_any_name(self) -> None:
+        self.assertIn("--mbs", self.printed("search rl.json --lora --batch-size 2", exit_code=2))
+
+    def test_search_accepts_the_command_that_tune_suggests(self) -> None:
+        text = self.printed("tune ddp.json --gpus 16 --vary topology.node.nic_bandwidth=10Gb/s,400Gb/s")
+        self.printed(text.replace("\\\n", "").split("Save it: stepcast ")[1].splitlines()[0])
+        self.assertEqual(json.loads((self.worker.folder / "best.json").read_text())["num_gpus"], 16)
+
+    def test_check_warns_of_the_cluster_of_any_job(self) -> None:
+        for job in "job.json", "job.json --set plan=null", "rl.json":
+            self.assertIn("topology.node.nic_bandwidth = 400 GB/s",
+                          self.printed(f"check {job} --set topology.node.nic_bandwidth=400GB/s"), job)
+
+    def test_concurrent_groups_have_the_note_of_the_profile(self) -> None:
+        command = "collective mi300x --max 8"
+        note = json.loads(self.printed(f"{command} --json"))["network_note"]
+        for output in "", "--json":
+            self.assertIn(note, self.printed(f"{command} --concurrent 'DIV 4' {output}"))
+
+
 if __name__ == "__main__":
     unittest.main()

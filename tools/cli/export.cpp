@@ -45,6 +45,7 @@ void platform(const ExportArguments& arguments) {
       throw Error(
           ErrorKind::kUsage,
           option.long_name() + " describes a job, but simgrid-platform is a cluster; remove it");
+  warn_of_flags("--profile", "simgrid-platform", *arguments.declared);
   ScenarioArguments job = arguments.job;
   const std::string flag = job.take_flag("--topology"), count = job.take_flag("--gpus");
   if (flag.empty() == job.name().empty())
@@ -63,9 +64,8 @@ Scenario exported_scenario(const ExportArguments& arguments) {
   return scenario;
 }
 
-template <std::string (*text)(const Scenario&)>
-void scenario_for(const ExportArguments& arguments) {
-  write_output(arguments.output, text(exported_scenario(arguments)));
+void training_step_file(const ExportArguments& arguments) {
+  write_output(arguments.output, training_step_json(exported_scenario(arguments)));
 }
 
 template <std::string (*script)(const Scenario&, const LaunchOptions&)>
@@ -128,7 +128,7 @@ struct ExportFormat {
 };
 constexpr std::array kExportFormats = {
     ExportFormat{"simgrid-platform", platform},
-    ExportFormat{"training-step", scenario_for<training_step_json>},
+    ExportFormat{"training-step", training_step_file},
     ExportFormat{"megatron-lm", script_for<megatron_command>, true},
     ExportFormat{"torchtitan", script_for<torchtitan_release>, true, "torchtitan"},
     ExportFormat{"torchtitan-main", script_for<torchtitan_main>, true, "torchtitan"},
@@ -159,7 +159,9 @@ int export_command(ExportArguments& arguments) {
   if (!format->stack.empty() && arguments.job.leaves_open("stack"))
     arguments.job = arguments.job.with_flag("--stack", std::string(format->stack));
   if (format->write != platform) {
-    warn_of_flags("--price --allowance", "an export", *arguments.declared);
+    // Only a script has a number of steps.
+    warn_of_flags(format->is_job ? "--price --allowance" : kWholeRunFlags, "an export",
+                  *arguments.declared);
     arguments.source = arguments.job.stated_source(find_library());
   }
   format->write(arguments);

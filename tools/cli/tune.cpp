@@ -31,7 +31,12 @@ struct TuneArguments {
 void add_next_step(Document& document, const Tuning& tuning, const Workload& workload,
                    const ScenarioArguments& job, const Options& flags) {
   if (workload.kind() == WorkloadKind::kCaptured) {
-    std::vector<std::string> words = typed_command("search", flags, {"--verbose", "--report"});
+    std::vector<std::string> words =
+        typed_command("search", flags, {"--verbose", "--report", "--gpus"});
+    // In a search, --gpus lists the sizes of clusters to compare.
+    if (const auto gpus = value_set(workload.source().changes, "num_gpus");
+        flags.is_given("--gpus") && gpus)
+      words.push_back("--set num_gpus=" + *gpus);
     words.push_back("-o " + unused_file_name("best", ".json"));
     return add_next_command(document, "Save it", std::move(words), "--verbose");
   }
@@ -73,6 +78,7 @@ int tune_command(const TuneArguments& arguments, const Options& flags) {
   }
   live.scenario = workload.source().as_argument(library);
   if (arguments.trains) {
+    warn_of_flags("--verbose", "live trials", flags);
     live.fields = std::move(fields);
     return tune_live(live);
   }

@@ -36,7 +36,6 @@ struct ValidateArguments {
   ScenarioArguments job;
   bool json = false;
   bool rows = false;
-  bool by_given = false;
   bool verbose = false;
   std::string page;
   VerdictArguments verdict;
@@ -98,13 +97,13 @@ void write_scenarios(const ValidateArguments& arguments, const Validation& valid
   name_output(folder, "wrote " + counted(std::ssize(files), "scenario") + " to");
 }
 
-Validation validate_any(const ValidateArguments& arguments, const Library& library) {
+Validation validate_any(const ValidateArguments& arguments, bool has_labels,
+                        const Library& library) {
   if (!holds_scenarios(arguments.ledger))
     if (const CsvTable table = read_csv_file(arguments.ledger);
         !table.records.empty() && (is_rl_table(table) || is_decode_table(table)))
-      return validate_rl(
-          simulate_rows(table, library, arguments.options.pool.progress),
-          arguments.by_given ? arguments.options.by : std::vector<std::string>{"source"});
+      return validate_rl(simulate_rows(table, library, arguments.options.pool.progress),
+                         has_labels ? arguments.options.by : std::vector<std::string>{"source"});
   return validate(arguments.ledger, library, arguments.options);
 }
 
@@ -201,11 +200,15 @@ int validate_command(ValidateArguments& arguments, const Options& options) {
   } else {
     Progress progress("rows");
     arguments.options.pool.progress = std::bind_front(&Progress::update, &progress);
-    validation = validate_any(arguments, library);
+    validation = validate_any(arguments, options.is_given("--by"), library);
   }
   if (!is_listed(validation.kind, "scenarios step_times finetune data_parallel"))
     warn_of_flags("--stack", "this kind of table", options);
-  if (arguments.by_given) warn_of_empty_labels(validation, arguments.options.by);
+  const bool shows_table = runs.empty() || arguments.rows;
+  if (!shows_table && !arguments.json)
+    warn_of_flags("--by", "a verdict without --rows", options);
+  else if (options.is_given("--by"))
+    warn_of_empty_labels(validation, arguments.options.by);
   for (const Note& warning : validation.warnings)
     std::fprintf(stderr, "%s: warning: %s\n", arguments.ledger.c_str(), warning.text.c_str());
   for (const Note& note : validation.notes)
@@ -216,7 +219,7 @@ int validate_command(ValidateArguments& arguments, const Options& options) {
     write_output(arguments.page, verdict_page(runs, source.notes.warnings()));
   if (arguments.json)
     print(to_json(validation, [&](JsonWriter& json) { write_assessments(json, runs); }));
-  else if (runs.empty() || arguments.rows)
+  else if (shows_table)
     print(to_table(validation, arguments.rows || arguments.verbose));
   else
     print(answer_text(verdict_document(runs, arguments.verbose ? Detail::kVerbose : Detail::kUsual),
@@ -242,9 +245,8 @@ void add_validate(Options& options, std::function<int()>& run) {
       .writes_file();
   options.add("--json", arguments->json, "print JSON instead of the table");
   options.add("--rows", arguments->rows, "also print a line for each row");
-  const Option& by =
-      options.add("--by", arguments->options.by, "labels to group by, such as framework,kind")
-          .separated_by(',');
+  options.add("--by", arguments->options.by, "labels to group by, such as framework,kind")
+      .separated_by(',');
   options
       .add("--write-scenarios", arguments->scenarios,
            "write the scenario of each row into this folder, for predict")
@@ -260,10 +262,7 @@ void add_validate(Options& options, std::function<int()>& run) {
       "  stepcast validate runs.csv --rows\n",
       "--measured --measured-as --model --topology --gpus --stack --fail-if --rows --by --verbose "
       "--json --report");
-  run = [arguments, &by, &options] {
-    arguments->by_given = by.given;
-    return validate_command(*arguments, options);
-  };
+  run = [arguments, &options] { return validate_command(*arguments, options); };
 }
 
 }  // namespace stepcast::cli
