@@ -4,7 +4,7 @@
 #include <map>
 #include <memory>
 
-#include "sim/base/json_writer.h"
+#include "sim/base/json_list.h"
 #include "sim/base/text/text_wrap.h"
 #include "sim/collective/algorithms.h"
 #include "sim/compute/kernels.h"
@@ -35,24 +35,14 @@ std::vector<Entry> files(const Library& library) {
 struct StackEntry {
   std::string name;
   std::string file;
-  std::string software;
-  std::vector<std::string> fitted_on;  ///< generations of GPU
-  std::string fitted_to;
-  std::string use;
-  bool hidden;
+  Stack any;                                ///< for what does not depend on the GPU
+  std::vector<std::string> fitted_on = {};  ///< generations of GPU
 };
 
 std::vector<StackEntry> stack_entries(const Library& library) {
   std::vector<StackEntry> entries;
   for (const auto& [name, file] : shipped_files(library, &Library::stack_file)) {
-    const Stack any = load_stack(name, library, "hopper");
-    StackEntry entry{.name = name,
-                     .file = file,
-                     .software = software_text(any),
-                     .fitted_on = {},
-                     .fitted_to = any.software.fitted_to,
-                     .use = any.software.use,
-                     .hidden = any.software.hidden};
+    StackEntry entry{.name = name, .file = file, .any = load_stack(name, library, "hopper")};
     for (const GpuGeneration& generation : gpu_generations()) {
       const std::string& on = generation.name;
       const StackProfile profile = load_stack(name, library, on).profile;
@@ -69,12 +59,13 @@ std::vector<StackEntry> stack_entries(const Library& library) {
 std::vector<Entry> stacks(const Library& library) {
   std::vector<Entry> entries;
   for (const StackEntry& stack : stack_entries(library)) {
-    std::string text = stack.software;
+    const auto& software = stack.any.software;
+    std::string text = software_text(stack.any);
     for (const std::string& on : stack.fitted_on)
       text += (on == stack.fitted_on.front() ? "; fitted on " : ", ") + on;
-    if (!stack.fitted_to.empty()) text += " to " + stack.fitted_to;
-    if (!stack.use.empty()) text += "; " + stack.use;
-    entries.push_back({stack.name, std::move(text), stack.file, stack.hidden});
+    if (!software.fitted_to.empty()) text += " to " + software.fitted_to;
+    if (!software.use.empty()) text += "; " + software.use;
+    entries.push_back({stack.name, std::move(text), stack.file, software.hidden});
   }
   return entries;
 }
@@ -85,14 +76,11 @@ void write_stack_details(JsonWriter& json, const Library& library) {
   for (const StackEntry& stack : stack_entries(library)) {
     json.begin_object();
     json.member("name", stack.name);
-    json.member("software", stack.software);
-    json.key("fitted_on");
-    json.begin_array(JsonWriter::Layout::kOneLine);
-    for (const std::string& generation : stack.fitted_on) json.value(generation);
-    json.end_array();
-    json.member("fitted_to", stack.fitted_to);
-    json.member("use", stack.use);
-    json.member("hidden", stack.hidden);
+    json.member("software", software_text(stack.any));
+    write_list(json, "fitted_on", stack.fitted_on);
+    json.member("fitted_to", stack.any.software.fitted_to);
+    json.member("use", stack.any.software.use);
+    json.member("hidden", stack.any.software.hidden);
     json.end_object();
   }
   json.end_array();

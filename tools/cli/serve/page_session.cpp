@@ -225,11 +225,7 @@ void PageSession::report(bool cancels, Fields& request, JsonWriter& response) {
     collect_finished_jobs();
   }
   if (!found.is_finished) return response.member("progress", child.messages().progress);
-  const JsonValue answer = *child.response();
-  for (const std::string& key : answer.keys()) {
-    response.key(key);
-    copy_for_page(*answer.member(key), child, response);
-  }
+  copy_members_for_page(*child.response(), child, response);
   const auto add = [&](const char* key, std::string text) {
     response.member(key, uploads_.without_folders(child.without_folder(std::move(text))));
   };
@@ -280,10 +276,15 @@ void PageSession::reprice(Fields& request, JsonWriter& response) {
   if (!answer) return;
   if (answer->member("exit_code")->as_integer() != 0)
     throw Error(ErrorKind::kInput, *answer->member("message")->as_string());
-  const JsonValue repriced = parse_json(*answer->member("output")->as_string(), "output").root();
-  for (const std::string& key : repriced.keys()) {
+  copy_members_for_page(parse_json(*answer->member("output")->as_string(), "output").root(), child,
+                        response);
+}
+
+void PageSession::copy_members_for_page(const JsonValue& object, const ChildCommand& child,
+                                        JsonWriter& response) const {
+  for (const std::string& key : object.keys()) {
     response.key(key);
-    copy_for_page(*repriced.member(key), child, response);
+    copy_for_page(*object.member(key), child, response);
   }
 }
 
@@ -297,10 +298,7 @@ void PageSession::copy_for_page(const JsonValue& value, const ChildCommand& chil
     response.end_array();
   } else if (value.is_object()) {
     response.begin_object();
-    for (const std::string& key : value.keys()) {
-      response.key(key);
-      copy_for_page(*value.member(key), child, response);
-    }
+    copy_members_for_page(value, child, response);
     response.end_object();
   } else {
     copy_json(response, value);

@@ -81,6 +81,8 @@ class PageSession {
   /// Writes `value` to `response`, removing the paths of the server's temporary folders from all
   /// strings.
   void copy_for_page(const JsonValue& value, const ChildCommand& child, JsonWriter& response) const;
+  void copy_members_for_page(const JsonValue& object, const ChildCommand& child,
+                             JsonWriter& response) const;
   PageJob& job(std::int64_t number);
   /// Returns the job `number`. Throws Error(kInput) unless it has finished and saved a scenario.
   const PageJob& job_with_scenario(std::int64_t number);
