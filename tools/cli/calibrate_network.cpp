@@ -58,13 +58,6 @@ void write_profiles(const CalibrateArguments& arguments, const SharedFit& fit) {
     write_profile(profile, source, file_of(profile));
 }
 
-void show_one_sweep(const CalibrateArguments& arguments, const CollectiveSamples& set,
-                    bool leave_out) {
-  const SharedFit fit = leave_out ? fit_shared_profiles(set, true) : SharedFit{};
-  const std::vector<OneSweepError> errors = calibrate_on_one_sweep(set, fit, find_library());
-  print(arguments.json ? to_json(errors) : to_table(errors));
-}
-
 /// Without a topology: one table of many systems.
 int fit_systems(const CalibrateArguments& arguments) {
   if (arguments.inputs.size() != 1 || !is_table(arguments.inputs.front()))
@@ -75,7 +68,9 @@ int fit_systems(const CalibrateArguments& arguments) {
   const CollectiveSamples set = read_collective_samples(arguments.inputs.front());
   const bool leave_out = arguments.leave_out == "system";
   if (arguments.one_sweep) {
-    show_one_sweep(arguments, set, leave_out);
+    const SharedFit start = leave_out ? fit_shared_profiles(set, true) : SharedFit{};
+    const std::vector<OneSweepError> errors = calibrate_on_one_sweep(set, start, find_library());
+    print(arguments.json ? to_json(errors) : to_table(errors));
     return 0;
   }
   const SharedFit fit = fit_shared_profiles(set, leave_out);

@@ -31,16 +31,6 @@ struct TopologyArguments {
   bool json = false, parts = false;
 };
 
-/// Returns the nodes that hold the first `gpus` GPUs, and all of their GPUs.
-std::pair<std::int64_t, std::int64_t> whole_nodes_of(const Topology& topology, std::int64_t gpus) {
-  std::int64_t nodes = 0, all = 0;
-  for (const NodeGroup& group : topology.groups_for(gpus)) {
-    nodes += group.num_nodes;
-    all += group.num_nodes * group.node.gpus;
-  }
-  return {nodes, all};
-}
-
 /// Rejects a graph that would fill the memory. Its links are linear in the GPUs, except for those
 /// between every two groups or routers.
 void require_bounded_graph(const Topology& topology, std::int64_t nodes) {
@@ -63,28 +53,26 @@ void require_bounded_graph(const Topology& topology, std::int64_t nodes) {
           " is not supported; add --parts for its parts list, or select a part with --gpus");
 }
 
-void print_with_csv(const std::string& answer, const std::string& csv, const PartsList& parts) {
-  if (!csv.empty()) write_output(csv, parts_csv(parts));
-  print(answer);
-}
-
 void show_topology(const TopologyArguments& arguments) {
   Topology topology = load_changed_topology(arguments.topology, find_library(), arguments.changes);
   const std::int64_t asked = gpus_of_option(arguments.gpus, topology);
-  const auto [nodes, gpus] = whole_nodes_of(topology, asked);
+  std::int64_t nodes = 0, gpus = 0;  // in whole nodes
+  for (const NodeGroup& group : topology.groups_for(asked)) {
+    nodes += group.num_nodes;
+    gpus += group.num_nodes * group.node.gpus;
+  }
   if (arguments.parts) {
     const PartsList parts = list_parts(topology, gpus);
-    return print_with_csv(
-        (arguments.json ? parts_only_json : parts_only_text)(topology, gpus, parts), arguments.csv,
-        parts);
+    if (!arguments.csv.empty()) write_output(arguments.csv, parts_csv(parts));
+    return print((arguments.json ? parts_only_json : parts_only_text)(topology, gpus, parts));
   }
   require_bounded_graph(topology, nodes);
   const TopologyView view(std::move(topology), asked, arguments.route);
   if (!arguments.page.empty())
     write_output(arguments.page, topology_page(view.survey, view.gear, view.running));
   if (!arguments.svg.empty()) write_output(arguments.svg, topology_svg(view.survey));
-  print_with_csv(arguments.json ? view_json(view) : view_text(view), arguments.csv,
-                 view.survey.parts);
+  if (!arguments.csv.empty()) write_output(arguments.csv, parts_csv(view.survey.parts));
+  print(arguments.json ? view_json(view) : view_text(view));
 }
 
 }  // namespace

@@ -19,22 +19,16 @@ constexpr std::string_view kCurrentModels =
     "deepseek-v3* deepseek-v4* gemma3* glm-5* gpt-oss* kimi* llama3.* llama4* mistral-small* "
     "nemotron-3* phi4* qwen3* smollm3*";
 
-void write_names(JsonWriter& json, const CatalogEntry& entry) {
+/// Begins the object of a menu's entry.
+void begin_menu_entry(JsonWriter& json, const CatalogEntry& entry) {
+  json.begin_object();
   json.member("name", entry.name);
   json.member("description", entry.description);
   json.member("hidden", entry.hidden);
 }
 
-void write_model_entry(JsonWriter& json, const CatalogEntry& entry) {
-  json.begin_object();
-  write_names(json, entry);
-  json.member("current", is_listed(entry.name, kCurrentModels));
-  json.end_object();
-}
-
 void write_topology_entry(JsonWriter& json, const CatalogEntry& entry, const Library& library) {
-  json.begin_object();
-  write_names(json, entry);
+  begin_menu_entry(json, entry);
   try {
     const Topology topology = load_topology(entry.name, library);
     json.member("current", !entry.hidden && topology.is_current);
@@ -72,8 +66,11 @@ void write_plan_defaults(JsonWriter& json) {
 void write_page_menus(JsonWriter& json, const Library& library) {
   json.key("models");
   json.begin_array();
-  for (const CatalogEntry& entry : catalog_of(library, &Library::model_file))
-    write_model_entry(json, entry);
+  for (const CatalogEntry& entry : catalog_of(library, &Library::model_file)) {
+    begin_menu_entry(json, entry);
+    json.member("current", is_listed(entry.name, kCurrentModels));
+    json.end_object();
+  }
   json.end_array();
   json.key("topologies");
   json.begin_array();

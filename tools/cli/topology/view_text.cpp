@@ -143,15 +143,10 @@ std::string route_text(const ShownRoute& route) {
   return text;
 }
 
-std::string parts_warnings_text(const PartsList& parts) {
+/// Returns the text of what `add` writes about `parts`.
+std::string parts_section_text(void (*add)(Document&, const PartsList&), const PartsList& parts) {
   Document document(Detail::kUsual);
-  add_parts_warnings(document, parts);
-  return to_text(document);
-}
-
-std::string parts_list_text(const PartsList& parts) {
-  Document document(Detail::kUsual);
-  add_parts_list(document, parts);
+  add(document, parts);
   return to_text(document);
 }
 
@@ -160,17 +155,20 @@ std::string parts_list_text(const PartsList& parts) {
 std::string view_text(const TopologyView& view) {
   const NetworkSurvey& survey = view.survey;
   const std::int64_t sharing = survey.topology.ranks_per_gpu;
-  return cluster_heading(survey.topology, survey.report.gpus) + parts_warnings_text(survey.parts) +
-         counts_text(view, sharing) + links_text(survey.report) + levels_text(survey.levels) +
-         (survey.parts.lines.empty() ? "" : "\n" + parts_list_text(survey.parts)) +
+  return cluster_heading(survey.topology, survey.report.gpus) +
+         parts_section_text(add_parts_warnings, survey.parts) + counts_text(view, sharing) +
+         links_text(survey.report) + levels_text(survey.levels) +
+         (survey.parts.lines.empty() ? ""
+                                     : "\n" + parts_section_text(add_parts_list, survey.parts)) +
          (survey.report.gpus == 1 ? "\n" : bisection_text(view)) + gear_text(view) +
          price_facts_text(survey.topology, survey.report.gpus) + upkeep_text(view) +
          route_text(view.route);
 }
 
 std::string parts_only_text(const Topology& topology, std::int64_t gpus, const PartsList& parts) {
-  return cluster_heading(topology, gpus) + parts_warnings_text(parts) +
-         (parts.lines.empty() ? "  One node needs no network.\n" : "") + parts_list_text(parts);
+  return cluster_heading(topology, gpus) + parts_section_text(add_parts_warnings, parts) +
+         (parts.lines.empty() ? "  One node needs no network.\n" : "") +
+         parts_section_text(add_parts_list, parts);
 }
 
 }  // namespace stepcast::cli
