@@ -129,8 +129,8 @@ std::vector<Problem> with_omissions(std::vector<Problem> warnings, const Scenari
 }
 
 /// Returns the result for a job whose plan is missing, or is only that of an RL trainer.
-Sound check_model_and_cluster(const Scenario& job, std::int64_t num_gpus, const Library& library,
-                              std::vector<Problem> warnings = {}) {
+Sound check_without_plan(const Scenario& job, std::int64_t num_gpus, const Library& library,
+                         std::vector<Problem> warnings = {}) {
   const auto add = [&](const std::string& part, std::vector<Problem> of_part) {
     for (Problem& warning : of_part) {
       if (!warning.path.starts_with(part)) warning.path.insert(0, part);
@@ -149,7 +149,7 @@ Sound check_rl(const RlScenario& scenario, const Library& library) {
     const RlWork work = rl_work(scenario);
     require_fit(scenario, rl_memory(scenario, work.rollout.decoder(), work.memory));
   }
-  return check_model_and_cluster(scenario.trainer, scenario.num_gpus(), library);
+  return check_without_plan(scenario.trainer, scenario.num_gpus(), library);
 }
 
 /// All that `predict` does before its clocks start.
@@ -161,7 +161,7 @@ Sound check_source(const ScenarioSource& source, const Library& library) {
   if (workload.kind() == WorkloadKind::kDescribed && root.member("num_gpus") &&
       !root.member("plan")) {
     const Scenario question = source.load_open(library).scenario;
-    return check_model_and_cluster(
+    return check_without_plan(
         question, question.num_gpus, library,
         {{.path = "plan",
           .message = ": missing, so only `stepcast search` accepts this scenario; "
