@@ -30,6 +30,8 @@ class RecordedKernels {
   /// Returns the work of `op` as device-independent kernels. Throws Error(kInput), without file and
   /// line, if the tensors are invalid for that operator.
   std::vector<Kernel> of(const RecordedOperator& op);
+  /// Returns whether `op` is a GEMM, attention or a convolution.
+  bool is_shaped(const RecordedOperator& op) { return rule_of(op).by_shape != nullptr; }
   /// Returns the kernels that PyTorch launches for `op` on the rank's device, or a single kernel
   /// with the measured time if the operator was profiled. Operators must be passed in execution
   /// order, because the CPU time depends on the previous operator's module. Throws the same errors

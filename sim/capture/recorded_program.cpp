@@ -103,8 +103,12 @@ class RecordedProgramWriter {
     try {
       const LaunchedKernels launched = kernels_.launched(op);
       keep_cpu_busy(launched.further_launches);
+      // These kernels share the GPU's FLOP/s, so those of all streams run in the order of issue.
+      const bool fills_gpu = kernels_.is_shaped(op);
+      if (fills_gpu) merge(after_last_shaped_, awaited_[stream]);
       for (const Kernel& kernel : launched.kernels)
         append(stream, Compute{.kernel = kernel, .name = op.name});
+      if (fills_gpu) after_last_shaped_ = awaited_[stream];
     } catch (const Error& error) {
       throw Error(error.kind(), {{.file = record_.file,
                                   .line = op.line,
@@ -290,6 +294,7 @@ class RecordedProgramWriter {
   /// Both arrays are indexed by stream. `awaited_` holds the dependencies of the stream's next op,
   /// and `reached_` those that its earlier ops have already waited for.
   std::array<OpsToAwait, kMaxStreams> awaited_{}, reached_{};
+  OpsToAwait after_last_shaped_{};  // the latest GEMM, attention or convolution of any stream
   // For each recorded event ID and transfer ID, the ops that must finish before a wait on it
   // returns.
   std::map<std::uint32_t, OpsToAwait> events_, transfers_;

@@ -40,6 +40,14 @@ TEST(Record, OverlapFollowsStreamsEventsAndResults) {
   for (const auto& [lines, wanted] : cases) EXPECT_NEAR(seconds_of(lines), wanted, 2e-4) << lines;
 }
 
+TEST(Record, GemmsOfSeveralStreamsShareOneGpu) {
+  // Eight equal GEMMs take eight times as long as one, whichever streams they are on.
+  std::string lines;
+  for (int stream = 0; stream < 8; ++stream)
+    lines += "op 1 " + std::to_string(stream) + kLargeGemm.substr(6);
+  EXPECT_NEAR(seconds_of(lines), 8 * seconds_of(kLargeGemm), 1e-3);
+}
+
 TEST(Record, OneReplicaNeedsNoCollective) {
   EXPECT_NEAR(
       report_of(record_of(kLargeGemm + kAllReduce + "join 0 1\n"), "dgx-h100", 1).step_time.value(),
