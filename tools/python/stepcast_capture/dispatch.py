@@ -32,6 +32,8 @@ COMPARES_OR_READS = ("_local_scalar_dense", "equal", "allclose")
 UNMODELED_DTYPES = (torch.float64, torch.complex64, torch.complex128)
 SCATTERS = ("scatter", "scatter_add", "index_add", "index_put", "masked_scatter")
 READS_ERROR_CODES = ("_linalg_check_errors", "_linalg_eigh", "_linalg_svd")  # The CPU waits for these operators.
+# The C++ references to a dispatched tensor with one owner, and to its storage. Dispatching to Python adds the others.
+COUNTS_OF_ONE_OWNER = (4, 2)
 
 
 @functools.cache
@@ -52,6 +54,11 @@ def _is_mask(index: Tensor) -> bool:
     return index.dtype in (torch.bool, torch.uint8)
 
 
+def _is_called_by_autograd() -> bool:
+    callers = (frame.f_code for frame in frames_from(sys._getframe()))
+    return next(code for code in callers if not HIDDEN_FILES.search(code.co_filename)) is RUN_BACKWARD
+
+
 class FakeGpu(Recorder):
     def __init__(self, log: Log, sites: CallSites, findings: Findings) -> None:
         super().__init__(log, sites, findings)
@@ -59,6 +66,7 @@ class FakeGpu(Recorder):
         self.host, self.host_memory = HostWeights(), HostMemory()
         self._lock = threading.RLock()  # serializes operators, because FakeTensorMode is not thread-safe
         self._gpus_with_weights: set[int] = set()
+        self._node, self._allocations_before_node = -1, 0  # the running autograd node, by its sequence number
         log.on_release = self.values.forget
 
     def run_unrecorded(self, func: Any, args: Arguments, kwargs: Keywords) -> Any:
@@ -207,10 +215,28 @@ class FakeGpu(Recorder):
         if torch.is_grad_enabled() or not (allocation and isinstance(last, Operator) and "zeros" in last.name and
                                            last.outputs[0][0] == allocation.number):
             return False
-        callers = (frame.f_code for frame in frames_from(sys._getframe()))
-        return next(code for code in callers if not HIDDEN_FILES.search(code.co_filename)) is RUN_BACKWARD
+        return _is_called_by_autograd()
+
+    def _accumulates_in_place(self, func: Any, inputs: list[Tensor]) -> bool:
+        """Returns whether autograd is summing two gradients of one tensor, and is the only owner of the first. It then
+        adds into that one, except under a dispatch mode (torch/csrc/autograd/input_buffer.cpp)."""
+        if torch.is_grad_enabled() or (node := torch._C._current_autograd_node()) is None:
+            return False
+        if node._sequence_nr() != self._node:
+            self._node, self._allocations_before_node = node._sequence_nr(), self.log.allocations
+        if func is not aten.add.Tensor or len(inputs) != 2 or any(tensor.is_sparse for tensor in inputs):
+            return False
+        (first, second), allocation = inputs, self.log.allocation_of(inputs[0])
+        # A tensor from the running node is a term of its own formula.
+        if not allocation or allocation.number > self._allocations_before_node:
+            return False
+        owners = first._use_count(), torch._C._storage_Use_Count(first.untyped_storage()._cdata)
+        return owners == COUNTS_OF_ONE_OWNER and (first.shape, first.dtype) == (second.shape, second.dtype) and \
+            torch._prims_common.is_non_overlapping_and_dense(first) and _is_called_by_autograd()
 
     def _result_of(self, func: Any, args: Arguments, kwargs: Keywords, inputs: list[Tensor]) -> Any:
+        if self._accumulates_in_place(func, inputs):
+            return args[0]
         if func is aten._scaled_mm.out:
             return kwargs["out"]
         if any(tensor.is_sparse for tensor in inputs) and "out" not in kwargs and \

@@ -89,7 +89,7 @@ class Log:
         # Maps the address of each live storage to its allocation, or to None if the storage is empty.
         self._live: dict[int, Allocation | None] = {}
         self._watches: dict[int, Any] = {}
-        self._count = 0
+        self.allocations = 0  # the number of allocations so far
 
     @property
     def stream(self) -> int:
@@ -136,8 +136,8 @@ class Log:
         return allocation
 
     def allocate(self, size: int, category: str, site: CallSite, operator: str) -> Allocation:
-        self._count += 1
-        allocation = Allocation(self._count, size, self.stream, category, site, operator)
+        self.allocations += 1
+        allocation = Allocation(self.allocations, size, self.stream, category, site, operator)
         self.entries.append(allocation)
         self._bytes += size
         self.peak_bytes = max(self.peak_bytes, self._bytes)
