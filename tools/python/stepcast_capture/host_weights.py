@@ -1,6 +1,7 @@
 """Skips the initialization of large weights on the CPU. Pages that are never written take no memory."""
 from __future__ import annotations
 
+import ctypes
 import mmap
 import weakref
 from typing import Any
@@ -12,6 +13,7 @@ from stepcast_capture.values import MAX_FLOATS, tensors_in
 Tensor = Any
 LEAST_ELEMENTS = 1 << 16
 LEAST_MAPPED_ZEROS = 1 << 24
+_LIBC = ctypes.CDLL(None)
 
 
 def _mapped_zeros(name: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Tensor | None:
@@ -33,6 +35,16 @@ def _mapped_zeros(name: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> T
     return torch.frombuffer(mmap.mmap(-1, shape[0] * dtype.itemsize, mmap.MAP_PRIVATE), dtype=dtype)
 
 
+def _discard(start: int, size: int) -> None:
+    """Makes memory read as zeros, and releases its whole pages. A reused block would otherwise hold old data, whose
+    NaNs could end the script."""
+    head = min(-start % mmap.PAGESIZE, size)
+    pages, tail = divmod(size - head, mmap.PAGESIZE)
+    ctypes.memset(start, 0, head)
+    ctypes.memset(start + size - tail, 0, tail)
+    _LIBC.madvise(ctypes.c_void_p(start + head), ctypes.c_size_t(pages * mmap.PAGESIZE), mmap.MADV_DONTNEED)
+
+
 class HostWeights:
     def __init__(self) -> None:
         self._storages: weakref.WeakSet[Any] = weakref.WeakSet()  # the storages whose initialization was skipped
@@ -46,7 +58,10 @@ class HostWeights:
         return tensor.layout == torch.strided and tensor.untyped_storage() in self._storages
 
     def without_values(self, tensor: Tensor) -> Tensor:
-        self._storages.add(tensor.untyped_storage())
+        storage = tensor.untyped_storage()
+        if storage not in self._storages and tensor.is_cpu and tensor.nbytes == storage.nbytes():
+            _discard(storage.data_ptr(), storage.nbytes())
+        self._storages.add(storage)
         return tensor
 
     def is_unknown(self, tensor: Tensor) -> bool:
