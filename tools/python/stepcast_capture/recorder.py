@@ -53,9 +53,9 @@ def named_arguments(func: Any, args: Arguments, kwargs: Keywords) -> Keywords:
 
 
 def _is_integral(value: Any) -> bool:
-    if isinstance(value, (list, tuple)):
-        return 0 < len(value) < 4 and all(isinstance(item, int) for item in value)
-    return isinstance(value, int)
+    """Returns whether `value` is one to three int64 numbers. PyTorch also takes uint64 ones, as a hash uses them."""
+    items = value if isinstance(value, (list, tuple)) else [value]
+    return 0 < len(items) < 4 and all(isinstance(item, int) and item < 1 << 63 for item in items)
 
 
 def hide_from_dynamo(function: Any) -> None:
