@@ -70,6 +70,16 @@ def _own_attributes(tensor: Tensor) -> dict[str, Any]:
     return {name: member for name, member in vars(tensor).items() if name not in internal}
 
 
+def _in_copied_storage(tensor: Tensor, memo: dict[Any, Any]) -> Tensor:
+    """Copies each storage once for all tensors in `memo`, so that tied weights in a state dict stay tied."""
+    if tensor.is_sparse:
+        return tensor.clone()
+    storage = tensor.untyped_storage()
+    if (key := (storage._cdata, tensor.dtype)) not in memo:
+        memo[key] = tensor.as_strided([storage.nbytes() // tensor.element_size()], [1], 0).clone()
+    return memo[key].as_strided(tensor.shape, tensor.stride(), tensor.storage_offset()).detach()
+
+
 @contextlib.contextmanager
 def _without_swapping() -> Iterator[None]:
     """Restores PyTorch's default, under which a module does not swap its parameters to convert them."""
@@ -201,10 +211,9 @@ def _read_through_the_mode(gpu: FakeGpu) -> None:
         return tensor.view_as(tensor)
 
     def deep_copy(tensor: Tensor, memo: dict[int, Any]) -> Tensor:
-        clone = tensor.detach().clone().requires_grad_(tensor.requires_grad)
         if isinstance(tensor, torch.nn.Parameter):  # A parameter's copy has neither its gradient nor its attributes.
-            return memo.setdefault(id(tensor), torch.nn.Parameter(clone, clone.requires_grad))
-        memo[id(tensor)] = clone
+            return memo.setdefault(id(tensor), torch.nn.Parameter(tensor.detach().clone(), tensor.requires_grad))
+        clone = memo[id(tensor)] = _in_copied_storage(tensor.detach(), memo).requires_grad_(tensor.requires_grad)
         vars(clone).update(copy.deepcopy(_own_attributes(tensor), memo))
         clone.grad = copy.deepcopy(tensor.grad, memo) if tensor.is_leaf else None
         return clone
