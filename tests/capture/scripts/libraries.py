@@ -34,8 +34,10 @@ if LIBRARY == "bitsandbytes":
     new_optimizer = bitsandbytes.optim.AdamW8bit
 if LIBRARY == "flash_attn":
     from apex.optimizers import FusedAdam as new_optimizer
-    from liger_kernel.transformers import apply_liger_kernel_to_llama
+    from liger_kernel.transformers import AutoLigerKernelForCausalLM, apply_liger_kernel_to_llama
     apply_liger_kernel_to_llama(model=model)
+    other = AutoLigerKernelForCausalLM.from_pretrained("llama", rope=False, rms_norm=False)
+    assert "forward" in vars(other) and "forward" not in vars(other.model.norm)
 optimizer = new_optimizer([weight for weight in model.parameters() if weight.requires_grad])
 
 # Half of the second sample is padding.

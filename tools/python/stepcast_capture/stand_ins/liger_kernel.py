@@ -130,7 +130,8 @@ class AutoLigerKernelForCausalLM:
     @staticmethod
     def from_pretrained(*args: Any, **options: Any) -> Any:
         from transformers import AutoModelForCausalLM
-        _apply_to_later_models()
+        switches = "rope rms_norm layer_norm swiglu geglu cross_entropy fused_linear_cross_entropy".split()
+        _apply_to_later_models(**{name: options.pop(name) for name in switches if name in options})
         return AutoModelForCausalLM.from_pretrained(*args, **options)
 
 
