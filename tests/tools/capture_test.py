@@ -99,6 +99,11 @@ class Pitfalls(InAFolder):
         self.assertEqual(capture.warnings, [])
         self.assertEqual([op for op, _ in capture.operators()].count("aten.addmm"), 2)
 
+    def test_a_new_optimizer_ends_the_steps_after_a_trial_step(self) -> None:
+        capture = self.capture("pitfalls.py trial", 1)
+        self.assertEqual(capture.warnings, [])
+        self.assertIn("aten._foreach_addcdiv_", dict(capture.operators()))
+
     def test_a_script_without_an_optimizer_has_steps_too(self) -> None:
         capture = self.capture("pitfalls.py by_hand", 1)
         self.assertEqual(capture.warnings, [])

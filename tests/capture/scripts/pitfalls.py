@@ -56,6 +56,8 @@ def train(local_rank: int) -> None:
         for _ in range(3 if PITFALL == "groups" else 1):  # ZeRO 2 steps once for each group of weights.
             optimizer.step()  # update
         optimizer.zero_grad()
+        if PITFALL == "trial" and step == 0:
+            optimizer = torch.optim.AdamW(model.parameters())
         torch.save(model.state_dict(), "checkpoint.pt")
 
 

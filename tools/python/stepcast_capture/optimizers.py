@@ -13,6 +13,7 @@ import torch
 from stepcast_capture.patching import Call, replaces
 from stepcast_capture.script_names import constructor_line
 from stepcast_capture.settings import printable
+from stepcast_capture.trained_weights import held_by
 
 HYPERPARAMETERS = ("lr", "weight_decay", "decoupled_weight_decay", "betas", "eps", "momentum", "dampening", "nesterov",
                    "amsgrad", "maximize")
@@ -50,6 +51,25 @@ def _groups(optimizer: Any) -> list[dict[str, Any]]:
 def _class_name(optimizer: Any) -> str:
     name = type(optimizer).__name__
     return f"torch.optim.{name}" if getattr(torch.optim, name, None) is type(optimizer) else printable(name)
+
+
+class FirstOptimizer:
+    """Of a script's optimizers, only the one that updates first ends steps. A new optimizer of the same weights
+    replaces it, as after a trial step."""
+
+    def __init__(self) -> None:
+        self._id = 0
+        self._weights: set[int] = set()
+        self._seen: set[int] = set()
+
+    def ends_step(self, optimizer: Any) -> bool:
+        """Call this for each update that follows a backward pass."""
+        if id(optimizer) not in self._seen:
+            self._seen.add(id(optimizer))
+            weights = set(map(id, held_by(optimizer)))
+            if weights == self._weights or not self._id:
+                self._id, self._weights = id(optimizer), weights
+        return id(optimizer) == self._id
 
 
 class Optimizers:

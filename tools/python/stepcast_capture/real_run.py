@@ -18,6 +18,7 @@ from torch.optim.optimizer import register_optimizer_step_post_hook
 
 from stepcast_capture import devices, launchers, pretrained
 from stepcast_capture.call_site import source_line
+from stepcast_capture.optimizers import FirstOptimizer
 from stepcast_capture.patching import Call, after_import, replace, replaces
 from stepcast_capture.settings import UNSUPPORTED, Settings, fail, say, wait_for_the_end, write_at_once
 from stepcast_capture.timing import traced_step
@@ -42,7 +43,7 @@ class RealRun:
     def __init__(self, settings: Settings) -> None:
         self._settings = settings
         self._ends: list[float] = []
-        self._backward_passes = self._first_optimizer = 0
+        self._backward_passes, self._first_optimizer = 0, FirstOptimizer()
         self._seconds_saving = 0.0
         self._measured: dict[str, Any] = {}
         self._profiler: Any = None
@@ -124,11 +125,10 @@ class RealRun:
 
     def _on_update(self, optimizer: Any) -> None:
         """Handles an optimizer update, and marks the end of a training step if a backward pass has run since the
-        previous step ended. If the program has several optimizers, only the one that updated first ends steps. Captures
-        use the same rule."""
-        if not self._backward_passes or self._first_optimizer not in (0, id(optimizer)):
+        previous step ended."""
+        if not self._backward_passes or not self._first_optimizer.ends_step(optimizer):
             return
-        self._backward_passes, self._first_optimizer = 0, id(optimizer)
+        self._backward_passes = 0
         step, last_traced = len(self._ends) + 1, self._last_timed + self._traced_periods * self._period
         # Synchronize only where timing or tracing starts or ends. Doing so in every step would keep the CPU from
         # running ahead of the GPU.

@@ -22,7 +22,7 @@ from stepcast_capture.guesses import Findings
 from stepcast_capture.leaks import GROWING_STEPS, Leaks
 from stepcast_capture.log import Log, Operator
 from stepcast_capture.models import Models
-from stepcast_capture.optimizers import Optimizers
+from stepcast_capture.optimizers import FirstOptimizer, Optimizers
 from stepcast_capture.other_replica import OtherReplica
 from stepcast_capture.own_updates import OwnUpdates
 from stepcast_capture.patching import after_import
@@ -63,7 +63,8 @@ class Session:
         self.steps, self._models = Steps(self._log), Models(self._log)
         self._optimizers, self._leaks = Optimizers(), Leaks(self._log)
         self._sites = CallSites(self._on_model_call)
-        self._first_optimizer = self._operators = self._idle_updates = 0
+        self._first_optimizer = FirstOptimizer()
+        self._operators = self._idle_updates = 0
         self._own_updates = OwnUpdates(self._log, self._models, self._optimizers)
         self._compile_calls = CompileCalls()
         self._reported_at = time.monotonic()
@@ -176,9 +177,7 @@ class Session:
         # This step() was nested in another optimizer's step(); only the outermost call can end a step.
         if self._sites.updates_under_way:
             return
-        if self.steps.has_backward:
-            self._first_optimizer = self._first_optimizer or id(optimizer)
-        elif not self._first_optimizer:
+        if not self.steps.has_backward and not self.steps.finished:
             self._idle_updates += 1
             if self._idle_updates == MAX_UPDATES_WITHOUT_BACKWARD:
                 fail(f"{source_line()}: {self._why_no_step()}")
@@ -186,7 +185,7 @@ class Session:
             self._check_reduction(optimizer)
         # End the step only if a backward pass has run since the last one ended, because DeepSpeed calls its optimizer
         # once for each parameter group after a single backward pass.
-        if self.steps.has_backward and id(optimizer) == self._first_optimizer:
+        if self.steps.has_backward and self._first_optimizer.ends_step(optimizer):
             self._finish_step()
 
     def _check_reduction(self, optimizer: Any) -> None:
