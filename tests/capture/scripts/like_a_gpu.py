@@ -272,6 +272,39 @@ def check_copied_tensor():
     assert copied.scale == 3 and copied.grad.tolist() == [2, 2] and copied.grad is not leaf.grad
 
 
+def check_copied_state_with_tied_weights():
+    table = torch.arange(6, device="cuda").view(2, 3)
+    first, second, row = copy.deepcopy([table.detach(), table.detach(), table[1]])
+    assert first.data_ptr() == second.data_ptr() != table.data_ptr() and row.tolist() == [3, 4, 5]
+
+
+def check_sums_of_gradients():
+    def in_place(loss):
+        sums = [each for each in operators(loss.backward) if each.name == "aten.add"]
+        return [each.outputs[0][0] == each.inputs[0][0] for each in sums]
+
+    # PyTorch's profiler shows the same choices between add_ and add in a real run on a CPU.
+    ids = zeros()
+    for casts in (True, False):  # Without a cast, the LM head's gradient of the table is a view.
+        table = torch.nn.Embedding(8, 4, device="cuda")
+        with torch.autocast("cuda", torch.bfloat16, enabled=casts):
+            loss = torch.nn.functional.linear(table(ids), table.weight).sum()
+        assert in_place(loss) == [casts]
+    x = torch.ones(4, device="cuda", requires_grad=True)
+    earlier = x.sin()  # Its input buffer still holds the gradient that `x` has got from the sum.
+    assert in_place(((earlier + (x.cos() + x)) * 2).sum()) == [False, True]
+
+
+def check_skipped_values_on_the_cpu():
+    table = torch.full((256, 257), math.nan).normal_()
+    assert gpu.host.lacks_values(table) and not table.any()
+
+
+def check_unsigned_scalar():
+    [product] = operators(zeros().mul, 0x9E3779B97F4A7C15)
+    assert product.arguments == {}
+
+
 def check_copied_generator():
     generator = torch.Generator(device=0).manual_seed(5).set_offset(8)
     copies = [generator, generator.clone_state(), copy.deepcopy(generator)]
