@@ -168,15 +168,12 @@ class Attention:
         return next((each for each in list(ancestors(name))[:2] if isinstance(each, ast.expr) and
                      re.fullmatch(rf"{name.id}\.(device|dtype|{SIZE})", ast.unparse(each))), None)
 
-    def _like_scores(self) -> str:
-        return _atom(self._query)
-
     def _without_scores(self, line: str) -> str:
-        sizes = {"2": f"{self._like_scores()}.size(-2)",
+        sizes = {"2": f"{_atom(self._query)}.size(-2)",
                  "1": f"{_atom(self._key)}.size(-2)".replace(".mT.contiguous().size(-2)", ".size(-1)")}
         for name in self._scores:
             line = re.sub(rf"(?<![\w.]){name}\.{SIZE}", lambda found: sizes[found[1]], line)
-        return re.sub(rf"(?<![\w.])({'|'.join(self._scores)})(?=\.(device|dtype)\b)", lambda _: self._like_scores(),
+        return re.sub(rf"(?<![\w.])({'|'.join(self._scores)})(?=\.(device|dtype)\b)", lambda _: _atom(self._query),
                       line) if self._scores else line
 
     def _reject(self, node: ast.AST) -> NoPatch:
@@ -324,11 +321,11 @@ class Attention:
         else:  # The keys arrive transposed, and the fused kernels need their last dimension contiguous.
             self._key = f"{self._source.operand(key)}.mT.contiguous()"
 
-    def _has_gemm(self, node: ast.AST) -> bool:
-        return any(map(is_gemm, ast.walk(node)))
+    def _has_scores(self, node: ast.AST) -> bool:
+        return self._uses_scores(node) if self._query else any(map(is_gemm, ast.walk(node)))
 
     def _arithmetic(self, node: Any) -> None:
-        is_left = self._uses_scores(node.left) if self._query else self._has_gemm(node.left)
+        is_left = self._has_scores(node.left)
         scores, other = (node.left, node.right) if is_left else (node.right, node.left)
         if self._uses_scores(other) or not is_left and not isinstance(node.op, (ast.Add, ast.Mult)):
             raise self._reject(node)
@@ -414,7 +411,7 @@ class Attention:
         self._statement = statement
         for node in ast.walk(statement) if not hasattr(statement, "body") else ():
             operands = self._gemm(node, "{0}ab,{0}bc->{0}ac")
-            if operands and (self._uses_scores(operands[0]) if self._query else self._has_gemm(operands[0])):
+            if operands and self._has_scores(operands[0]):
                 self._step(operands[0])
                 if self._has_softmax and not self._uses_scores(operands[1]):
                     return node, operands[1]
@@ -429,7 +426,7 @@ class Attention:
     def _mask_text(self, mask: Mask, as_bias: bool) -> str:
         """Returns a mask in the form that SDPA takes: True attends, or a bias in the dtype of the queries."""
         node, source = mask.node, self._source
-        like = self._like_scores()
+        like = _atom(self._query)
         if mask.hides_where is None:
             return f"{source.operand(node)}.to({like}.dtype).contiguous()"
         if as_bias:
@@ -477,7 +474,7 @@ class Attention:
         if is_causal or not masks:
             # A mask that is cut to one query is broadcast over all keys, as in decoding with a KV cache.
             is_cut = is_causal and bool(variables_in(masks[0].node) - {"self"})
-            causal = "is_causal=True" + f" if {self._like_scores()}.size(-2) > 1 else False" * is_cut
+            causal = "is_causal=True" + f" if {_atom(self._query)}.size(-2) > 1 else False" * is_cut
             return self._query, [causal] * is_causal
         if as_bias or masks[0].fill == -math.inf:
             # The script gets NaN for a query without keys, and may skip that batch, whereas SDPA would return zeros.
@@ -486,7 +483,7 @@ class Attention:
             source.insert_before(last, [
                 f"{self._factor} = {'' if is_only else f'1 if {name} is None else '}{source.alias_of('torch')}.where(",
                 f'{source.indent_unit()}{hidden}.all(-1, keepdim=True), float("nan"), 1.0)'
-                f".to({self._like_scores()}.dtype)"])
+                f".to({_atom(self._query)}.dtype)"])
             return self._query, [f"attn_mask={name}"]
         # With a finite fill, the script averages all values for such a query, whereas SDPA would return zeros.
         query, empty = source.unused_name("sdpa_query", last), source.unused_name("all_masked", last)
