@@ -31,6 +31,13 @@ class Codes(unittest.TestCase):
         self.assertEqual(set(self.problems("live-tiny-dp2", training={"global_batch_size": 7})),
                          {"infeasible", "nearest_plan"})
 
+    def test_a_keyword_is_an_unknown_key_only_if_it_is_no_flag(self) -> None:
+        self.assertEqual(self.problems(colour=1)["unknown_key"].path, "colour")
+        self.assertNotIn("unknown_key", self.problems(mtbf="soon"))
+        with stepcast.Worker() as worker, self.assertRaises(stepcast.StepcastError) as raised:
+            worker.ask(["predict", SCENARIO, "--colour=1"])
+        self.assertEqual([problem.code for problem in raised.exception.problems], ["unknown_option"])
+
     def test_a_conflict_names_both_fields(self) -> None:
         found = self.problems(plan={"recompute": "by_operator"}, training={"adapters": {"rank": 8}})["incompatible"]
         self.assertEqual((found.path, found.related), ("plan.recompute", ["training.adapters"]))

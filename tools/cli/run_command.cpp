@@ -126,9 +126,10 @@ void list_commands(std::string_view only, std::deque<Command>& commands) {
 int refuse(const std::string& mistake, const std::vector<std::string>& words) {
   std::deque<Command> commands;
   list_commands("", commands);
-  const std::string text = "stepcast: " + usage_text(mistake, words, commands);
+  Problem problem = usage_problem(mistake, words, commands);
+  problem.message.insert(0, "stepcast: ");
   if (words[1] == "live")
-    return refuse_live({.text = text, .kind = ErrorKind::kUsage},
+    return refuse_live({.text = problem.message, .kind = ErrorKind::kUsage},
                        std::ranges::find(words, "--local") != words.end());
   for (const std::string_view word : words)
     if (word.starts_with("--") && is_listed(word.substr(2, word.find('=') - 2), kRlMethods) &&
@@ -137,12 +138,11 @@ int refuse(const std::string& mistake, const std::vector<std::string>& words) {
                   "stepcast: " + std::string(word) + ": " + std::string(kRlIsNotModeled));
   // CLI11 names the rejected option only in its error message, so search the message for each flag
   // on the command line.
-  std::vector<std::string> flags;
   for (const std::string& word : words)
     if (word.starts_with("--") && (mistake.find(word + ":") != std::string::npos ||
                                    mistake.find(word + " ") != std::string::npos))
-      flags.push_back(word);
-  throw Error(ErrorKind::kUsage, text, std::move(flags));
+      problem.related.push_back(word);
+  throw Error(ErrorKind::kUsage, std::vector{std::move(problem)});
 }
 
 int run_guarded(const Command& command) {

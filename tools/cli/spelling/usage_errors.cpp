@@ -119,28 +119,30 @@ std::string option_advice(const Command& command, const std::string& typed,
          "a launch script";
 }
 
-/// Says what is wrong with the undeclared option `name`, which may have a meaning in another form.
-std::string option_mistake(const std::string& name, const Command& command) {
-  const std::string flag = flag_meant_by(name, command);
-  if (arguments_meant_by(flag, "1", command)) return name + " needs a value";
-  if (arguments_meant_by(flag, "", command)) return name + " does not take this value";
-  return "unknown option " + name;
-}
-
-/// Returns the unknown options in `words` with their advice, or "" if there are none.
-std::string unknown_options_text(const std::vector<std::string>& words, const Command& command,
-                                 const std::deque<Command>& commands) {
-  std::string text;
+/// Returns the undeclared options in `words` with their advice. The message is empty if there are
+/// none. Such an option may have a meaning in another form.
+Problem undeclared_options(const std::vector<std::string>& words, const Command& command,
+                           const std::deque<Command>& commands) {
+  Problem problem;
+  std::string& text = problem.message;
   for (auto word = words.begin() + 2; word != words.end() && *word != "--"; ++word) {
     const std::string name = word->substr(0, word->find('='));
     if (!name.starts_with("--") || option_named(command, name)) continue;
     if (!text.empty()) text += "; ";
-    text += option_mistake(name, command);
+    if (const std::string flag = flag_meant_by(name, command);
+        arguments_meant_by(flag, "1", command)) {
+      text += name + " needs a value";
+    } else if (arguments_meant_by(flag, "", command)) {
+      text += name + " does not take this value";
+    } else {
+      text += "unknown option " + name;
+      problem.code = "unknown_option";
+    }
     if (const std::string advice = option_advice(command, name, commands);
         text.find(advice) == std::string::npos)
       text += ": " + advice;
   }
-  return text;
+  return problem;
 }
 
 std::string unknown_command_text(const std::string& name, const std::deque<Command>& commands) {
@@ -153,21 +155,24 @@ std::string unknown_command_text(const std::string& name, const std::deque<Comma
 
 }  // namespace
 
-std::string usage_text(const std::string& error, const std::vector<std::string>& words,
-                       const std::deque<Command>& commands) {
+Problem usage_problem(const std::string& error, const std::vector<std::string>& words,
+                      const std::deque<Command>& commands) {
   const std::string& first = words[1];
   const auto command = std::ranges::find(commands, first, &Command::name);
   if (command == commands.end()) {
     const bool is_option = first.empty() || first.front() == '-';
-    return (is_option ? error : unknown_command_text(first, commands)) + " (see stepcast --help)";
+    return {.message = (is_option ? error : unknown_command_text(first, commands)) +
+                       " (see stepcast --help)"};
   }
-  std::string text = unknown_options_text(words, *command, commands);
+  Problem problem = undeclared_options(words, *command, commands);
+  std::string& text = problem.message;
   if (!text.empty() && first == "capture") text += "; the script's own arguments go after --";
   if (text.empty()) text = error;
   if (const auto lengths = std::ranges::find(words, "--lengths");
       words.end() - lengths > 3 && !lengths[2].starts_with('-') && !lengths[3].starts_with('-'))
     text += "; --lengths takes one file, so join them, as cat does with JSONL files";
-  return text + " (see stepcast " + first + " --help)";
+  text += " (see stepcast " + first + " --help)";
+  return problem;
 }
 
 }  // namespace stepcast::cli

@@ -4,13 +4,14 @@
 #include <string>
 #include <vector>
 
+#include "sim/base/error.h"
 #include "tools/cli/common/parser.h"
 
 namespace stepcast::cli {
 
-/// Returns the message to print when parsing the command line `words` has failed with `error`. It
+/// Returns the problem to report when parsing the command line `words` has failed with `error`. It
 /// includes suggestions for an unknown subcommand or option.
-std::string usage_text(const std::string& error, const std::vector<std::string>& words,
-                       const std::deque<Command>& commands);
+Problem usage_problem(const std::string& error, const std::vector<std::string>& words,
+                      const std::deque<Command>& commands);
 
 }  // namespace stepcast::cli

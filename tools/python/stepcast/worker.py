@@ -224,7 +224,8 @@ class Worker:
             try:
                 return self._run(request_of(command, scenario, keywords, {**others, **flags}))
             except StepcastError as second:
-                raise (error if str(second).startswith("unknown option") else second) from None
+                is_no_flag = any(problem.code == "unknown_option" for problem in second.problems)
+                raise (error if is_no_flag else second) from None
 
     def predict(
         self,
