@@ -177,6 +177,15 @@ TEST(PagedOptimizer, PagesOnlyItsMoments) {
             Bytes(8 * count_parameters(input.scenario().model).total));
 }
 
+// 8-bit Adam declares its own state: 2 bytes per parameter, and 8 per block of 256 for the scales.
+TEST(PagedOptimizer, PagesTheStateThatTheUpdateDeclares) {
+  const job_test::JobCase input{.plan = R"("dp": 2)",
+                                .training = R"("paged_optimizer": true, "optimizer": "adam_8bit")"};
+  const auto parameters = static_cast<double>(count_parameters(input.scenario().model).total);
+  EXPECT_NEAR(static_cast<double>(input.job().programs.front().evictable.value()) / parameters,
+              2 + 8.0 / 256, 0.01);
+}
+
 // FlexAttention keeps its inputs once in each of the four layers.
 TEST(FrozenLayers, KeepTheInputsOfFlexAttentionOnce) {
   const job_test::JobCase input{

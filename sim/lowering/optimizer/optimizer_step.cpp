@@ -52,13 +52,13 @@ OptimizerStep::OptimizerStep(StageWriter& writer, const Step& step, const StageB
 void OptimizerStep::write(bool compresses) {
   const bool has_weights = buffers_.parameters() > 0;
   clip();
-  if (has_weights && sums_moments(step_, compresses))
-    write_one_bit_adam(writer_, step_, buffers_);
-  else if (has_weights)
-    update();
+  const bool is_one_bit = sums_moments(step_, compresses);
+  if (has_weights && is_one_bit) write_one_bit_adam(writer_, step_, buffers_);
   Program& program = writer_.program().facts();
+  const auto first_of_update = static_cast<BufferId>(program.buffers.size());
+  if (has_weights && !is_one_bit) update();
   program.host_blocks = host_blocks_of(program, step_, buffers_);
-  if (has_weights && step_.formats.paged_optimizer) page_moments();
+  if (has_weights && step_.formats.paged_optimizer) page_moments(first_of_update);
   if (has_weights) gather_parameters();
   if (step_.has_transient_gradients())
     for (const WeightBuffers& weights : buffers_.weights()) writer_.free(weights.gradients);
@@ -193,13 +193,13 @@ void OptimizerStep::update() {
 
 /// The update visits the tensors in the same order in every step, and the driver evicts the pages
 /// that were used least recently. So if any moments do not fit, all of them are paged in and out.
-void OptimizerStep::page_moments() {
+void OptimizerStep::page_moments(BufferId first_of_update) {
   Program& program = writer_.program().facts();
   Bytes moments{0};  // Other state, such as the error of gradient compression, is never paged.
   for (BufferId id = 0; id < program.buffers.size(); ++id)
-    if (const Buffer& buffer = program.buffers[id]; buffer.name.starts_with("optimizer.") &&
-                                                    buffer.resident && !buffer.on_host &&
-                                                    id != buffers_.optimizer().master)
+    if (const Buffer& buffer = program.buffers[id];
+        (id == buffers_.optimizer().moments || id >= first_of_update) &&
+        buffer.category == BufferCategory::kOptimizerState && !buffer.on_host)
       moments += buffer.size;
   program.evictable = moments;
   if (!step_.pages_optimizer || moments == Bytes(0)) return;

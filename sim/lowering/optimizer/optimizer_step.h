@@ -38,7 +38,8 @@ class OptimizerStep {
   std::vector<UpdatedTensor> updated_tensors() const;
   void update();
   /// Sets Program::evictable for a paged optimizer, and emits the time of paging if it must page.
-  void page_moments();
+  /// The paged state is the moments and the state that update() declared from `first_of_update` on.
+  void page_moments(BufferId first_of_update);
   void update_elementwise(const std::vector<UpdatedTensor>& tensors);
   /// Casts 16-bit gradients to a temporary fp32 buffer for LAMB and Adafactor, and points `tensors`
   /// at it. Returns that buffer, or kNone if no cast is needed.
