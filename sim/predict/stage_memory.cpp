@@ -144,6 +144,8 @@ StageMemory replayed_stage(const Scenario& scenario, const Program& program,
       scenario.stack.context_memory +
       Bytes(scenario.stack.communicator_memory.value() * std::ssize(parallelisms));
   StageMemory stage;
+  stage.name = program.name;
+  stage.capacity = capacity;
   add_host_memory(program, Bytes(0), stage);
   const ReplayedMemory replayed = replay_allocator(log, capacity - context);
   stage.peak = replayed.peak;
@@ -168,8 +170,6 @@ StageMemory assess_stage(const Scenario& scenario, const Plan& plan, const Job& 
   Bytes capacity = memory_of_rank(scenario, program.device);
   if (budget > Bytes(0)) capacity = std::min(capacity, budget);
   StageMemory stage = within(capacity);
-  stage.name = program.name;
-  stage.capacity = capacity;
   stage.host_capacity = host_memory_of_rank(scenario);
   if (plan.stages && plan.stages->schedule)
     stage.peak.cause += ", in " + place_in_file(*plan.stages->schedule, program, stage.peak.call);
