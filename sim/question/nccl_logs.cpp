@@ -1,6 +1,5 @@
 #include "sim/question/nccl_logs.h"
 
-#include "sim/base/file_io.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/plain_text.h"
 #include "sim/scenario/resolve.h"
@@ -25,17 +24,6 @@ void require_generation(const NcclTestsRun& run, const Topology& topology, const
 }
 
 }  // namespace
-
-bool is_nccl_tests_log(const std::string& file) {
-  constexpr std::size_t kMaxBytes = std::size_t{1} << 20;
-  try {
-    const std::string text = read_text_file(file, kMaxBytes);
-    return text.find("algbw") != std::string::npos && text.find("busbw") != std::string::npos &&
-           text.find("iteration") == std::string::npos;
-  } catch (const Error&) {
-    return false;
-  }
-}
 
 void add_nccl_log(const std::string& file, const NcclTestsHints& hints, const Topology& topology,
                   const Library& library, CollectiveSamples& set, Notes& notes) {

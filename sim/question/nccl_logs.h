@@ -9,9 +9,6 @@
 
 namespace stepcast {
 
-/// Returns whether `file` is an nccl-tests log of at most 1 MiB that contains no training output.
-bool is_nccl_tests_log(const std::string& file);
-
 /// Adds the measurements in the nccl-tests log `file`, which was recorded on `topology`, to `set`,
 /// and lists them in `notes`. Throws Error(kInput) if the log's GPU generation differs from the
 /// topology's.

@@ -9,10 +9,10 @@
 #include "sim/apps/interop/importers/run_import.h"
 #include "sim/apps/interop/importers/torchtitan/exported_script.h"
 #include "sim/apps/interop/timings/log_ending.h"
+#include "sim/apps/judge/verdict/causes/findings.h"
 #include "sim/base/file_io.h"
 #include "sim/base/output/output_path.h"
 #include "sim/predict/load/load_scenario.h"
-#include "sim/question/nccl_logs.h"
 #include "sim/question/probe_results.h"
 #include "sim/scenario/measured_json.h"
 

@@ -322,6 +322,13 @@ class Logs(Case):
                    "per_device_train_batch_size: 2\ngradient_accumulation_steps: 4\nsequence_parallel_size: 2\n")
         self.assertIn("is 4 in the log, but 2", self.run_import("b.yml --log a.log", 3).stderr)
 
+    def test_a_benchmark_is_no_configuration_whatever_its_comments(self) -> None:
+        self.write_log()
+        self.write("b.log", "# nThread 1 nGpus 1 minBytes 8 maxBytes 128\n"
+                   "# Blocking Enabled: wait after each inner iteration (-m), no barrier \n"
+                   "# size count type redop root time algbw busbw #wrong\n")
+        self.assertIn("is a log of nccl-tests", self.stepcast("predict target.json --measured b.log+a.log", 3).stderr)
+
     def test_total_flos_gives_the_mean_length(self) -> None:
         self.write_output(trainer_state(12, [], total_flos=6.0 * LLAMA_1B_WITHOUT_EMBEDDING * 800 * 700))
         self.assertEqual(self.imported("out")["training"]["lengths"]["mean"], 700)

@@ -290,6 +290,10 @@ void add_benchmarks(const std::string& path, const MeasuredRun& job, CauseFindin
 
 }  // namespace
 
+bool is_nccl_tests_log(const std::string& file) {
+  return finding_at(file) == FindingFile::kNcclTests;
+}
+
 bool is_finding(const std::string& argument) {
   return typed_finding(argument) || finding_at(argument) != FindingFile::kNone;
 }

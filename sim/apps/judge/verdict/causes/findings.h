@@ -14,6 +14,9 @@ namespace stepcast {
 /// Returns whether `argument` is a finding. Reads at most the head of a file, and never throws.
 bool is_finding(const std::string& argument);
 
+/// Returns whether `file` begins as an nccl-tests log without training output. Never throws.
+bool is_nccl_tests_log(const std::string& file);
+
 struct CauseFindings {
   std::vector<SymptomReading> readings;
   LinkBenchmarks benchmarks;  ///< what the readings of bus bandwidth ran
