@@ -50,7 +50,8 @@ bool are_alike(const Block& a, const Block& b) {
 }
 
 bool are_alike(const ChannelRow& a, const ChannelRow& b) {
-  return a.kind == b.kind && a.meets == b.meets && a.eager == b.eager;
+  return a.kind == b.kind && a.meets == b.meets && a.eager == b.eager &&
+         a.joins_sites == b.joins_sites;
 }
 
 bool are_alike(const Program& a, const Program& b) {

@@ -23,9 +23,7 @@ struct KernelRates {
   struct Beside {
     double collective = 1, p2p = 1;
     double at(const ChannelRow& channel) const {
-      // The host sends an exchange between sites through sockets, so it holds no SMs. The name
-      // identifies it, because a shared cluster replaces the report key with the job's name.
-      if (channel.name.starts_with("site")) return 1;
+      if (channel.joins_sites) return 1;
       return channel.kind == ChannelKind::kGroup ? collective : p2p;
     }
   };

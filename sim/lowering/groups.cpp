@@ -323,7 +323,8 @@ GroupChannels::GroupChannels(ProgramBuilder& program, std::span<const GroupRow> 
                                        .kind = ChannelKind::kGroup,
                                        .meets = channel,
                                        .report_key = row.report_key,
-                                       .report_line = row.report_line});
+                                       .report_line = row.report_line,
+                                       .joins_sites = row.differs_in == std::vector{Axis::kSite}});
       STEPCAST_CHECK(group.channel == channel, "groups are declared before other channels");
     }
     const Scope scope = leads_to_experts(row.name) ? within_pass : Scope::kStep;

@@ -89,6 +89,9 @@ struct ChannelRow {
   /// Of messages: they leave when their sender comes, since the receiver has memory for them all
   /// the time, and wait there for it. Others need both.
   bool eager = false;
+  /// Whether the channel connects sites. The host sends such an exchange through sockets, so it
+  /// holds no SMs.
+  bool joins_sites = false;
 };
 
 enum class BufferCategory : std::uint8_t {

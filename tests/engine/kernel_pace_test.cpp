@@ -132,12 +132,14 @@ TEST(KernelPace, MemoryBoundKernelsLoseBandwidthAndProductsLoseSms) {
   EXPECT_EQ(KernelRates(round_costs()).slowing_channels(beside(10)), kNoChannels);
 }
 
-TEST(KernelPace, AnExchangeBetweenSitesHoldsNoSmsWhateverItsReportKey) {
-  // A shared cluster gives every channel the name of its job as the report key.
+TEST(KernelPace, OnlyAnExchangeBetweenSitesHoldsNoSms) {
   const KernelRates rates(round_costs(slowing_stack()));
-  EXPECT_EQ(rates.products.at({"sites", ChannelKind::kGroup, {}, "job", "job"}), 1.0);
-  EXPECT_EQ(rates.products.at({"site 1/0 places on", ChannelKind::kSend, {}, "job", "job"}), 1.0);
-  EXPECT_EQ(rates.products.at({"data", ChannelKind::kGroup, {}, "sites", "sites"}), 0.75);
+  ChannelRow channel{"sites", ChannelKind::kGroup, {}, "sites", "sites"};
+  EXPECT_EQ(rates.products.at(channel), 0.75);
+  channel.joins_sites = true;
+  EXPECT_EQ(rates.products.at(channel), 1.0);
+  channel.kind = ChannelKind::kSend;
+  EXPECT_EQ(rates.products.at(channel), 1.0);
 }
 
 TEST(SideStreams, WaitingForTheirKernelsIsComputeTime) {

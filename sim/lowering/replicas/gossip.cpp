@@ -87,7 +87,8 @@ class Gossip {
                                  .meets = static_cast<Channel>(meets),
                                  .report_key = "sites",
                                  .report_line = "exchange between sites",
-                                 .eager = true});
+                                 .eager = true,
+                                 .joins_sites = true});
       };
       neighbours_.push_back({.peer = peer,
                              .to = side(ChannelKind::kSend, " on", next + 1),

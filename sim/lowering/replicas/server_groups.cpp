@@ -57,7 +57,7 @@ void place_servers(Job& job, const Plan& plan) {
   for (Group& group : job.groups) {
     const Program& program = job.programs[job.ranks[group.ranks.front()].program];
     const bool sums = plan.servers.waits ? group.channel == Channel::kData
-                                         : row_of(program, group.channel).report_key == "sites";
+                                         : row_of(program, group.channel).joins_sites;
     if (!sums) continue;
     if (plan.servers.count > 0) group.servers.apart = shares_of(program, plan.servers);
     group.servers.on_nodes = plan.servers.on_workers;

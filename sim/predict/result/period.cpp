@@ -78,8 +78,7 @@ std::optional<SitesReport> sites_report(const Scenario& scenario, const Job& job
   const auto members = static_cast<std::size_t>(pushes ? 2 : sites);
   double sum = 0;
   visit_step_ops(job, [&](const Program& program, const Op& op, double times) {
-    if (const auto channel = channel_of(op.what);
-        channel && row_of(program, *channel).report_key == "sites")
+    if (const auto channel = channel_of(op.what); channel && row_of(program, *channel).joins_sites)
       sum += bytes_sent(op.what, members) * times * static_cast<double>(report.period);
   });
   const BetweenSites& rule = scenario.plan.between_sites;
