@@ -362,7 +362,8 @@ class ScenarioReader {
   void take_default(void (*set)(Training&), std::string_view code, const std::string& warning) {
     const Model& model = scenario_.model;
     const auto conflicts = [&](const Training& training) {
-      return check_compatibility(model, layer_types(model), Plan(), training, scenario_.traits)
+      return check_compatibility(model, layer_types(model), scenario_.plan, training,
+                                 scenario_.traits)
           .size();
     };
     Training changed = scenario_.training;

@@ -330,6 +330,16 @@ TEST_F(LoadScenario, PureBf16OfTheStackYieldsToTheTraining) {
   EXPECT_EQ(adafactor.coded_input_warnings.at(0).code, "no_pure_bf16");
 }
 
+TEST_F(LoadScenario, PureBf16OfTheStackYieldsToThePlan) {
+  // Sites exchange the master weights.
+  const Scenario sites =
+      load({.stack = R"("torchtune")",
+            .plan = R"({"dp": 2, "sites": 2, "between_sites": {"method": "local_sgd"}})",
+            .training = R"({"global_batch_size": 2, "seq_len": 8})"});
+  EXPECT_TRUE(sites.training.formats.master_weights);
+  EXPECT_EQ(sites.coded_input_warnings.at(0).code, "no_pure_bf16");
+}
+
 TEST_F(LoadScenario, AScheduleMayBeNamedAsReportsPrintIt) {
   EXPECT_EQ(load({.plan = R"({"pp": 2, "schedule": "1f1b"})"}).plan.schedule, "one_f_one_b");
   EXPECT_EQ(load({.plan = R"({"pp": 2, "schedule": "ZB-H1"})"}).plan.schedule, "zb_h1");
