@@ -322,6 +322,13 @@ class Logs(Case):
                    "per_device_train_batch_size: 2\ngradient_accumulation_steps: 4\nsequence_parallel_size: 2\n")
         self.assertIn("is 4 in the log, but 2", self.run_import("b.yml --log a.log", 3).stderr)
 
+    def test_the_trainer_knows_of_autotp_under_any_framework(self) -> None:
+        self.write_log()
+        self.write("ds.json", {"zero_optimization": {"stage": 1}, "tensor_parallel": {"autotp_size": 2}})
+        self.write("b.yml", "model: meta-llama/Meta-Llama-3-8B\ntuner_type: full\nmax_length: 4096\n"
+                   "per_device_train_batch_size: 2\ngradient_accumulation_steps: 4\ndeepspeed: ds.json\n")
+        self.assertEqual(self.imported("b.yml --log a.log")["num_gpus"], 4 * 2)
+
     def test_a_benchmark_is_no_configuration_whatever_its_comments(self) -> None:
         self.write_log()
         self.write("b.log", "# nThread 1 nGpus 1 minBytes 8 maxBytes 128\n"

@@ -291,9 +291,7 @@ FrameworkRun read_fine_tuning_input(RunInput& input) {
   try {
     run = read_run();
     // The Trainer's batch sizes give the number of replicas, each of which may span several GPUs.
-    // ms-swift and LLaMA-Factory split sequences without the Trainer, which then counts every GPU.
-    if (const std::int64_t replica = run.plan.tp * run.plan.cp;
-        counts_replicas && replica > 1 && !is_listed(run.imported_from, "ms-swift llama-factory")) {
+    if (const std::int64_t replica = gpus_of_logged_replica(run); counts_replicas && replica > 1) {
       options.num_gpus *= replica;
       run = read_run();
     }

@@ -22,10 +22,12 @@ namespace {
 struct TrainingFormat {
   std::string_view name;
   void (*read)(Config& config, FineTune& tune);
+  /// Whether the framework splits sequences without the Trainer's parallelism_config.
+  bool hides_cp = false;
 };
 constexpr TrainingFormat kTrainingFormats[] = {{"axolotl", read_axolotl},
-                                               {"llama-factory", read_llama_factory},
-                                               {"ms-swift", read_ms_swift},
+                                               {"llama-factory", read_llama_factory, true},
+                                               {"ms-swift", read_ms_swift, true},
                                                {"trl", read_trl},
                                                {"torchtune", read_torchtune},
                                                {kCustomProgramFormat, read_custom_program},
@@ -432,6 +434,12 @@ Config config_of(const RunFile& file, const std::map<std::string, std::string>& 
   FlagList settings(file.path, std::move(flags));
   settings.empty_settings = std::move(nulls);
   return Config(std::move(settings), file.text);
+}
+
+std::int64_t gpus_of_logged_replica(const FrameworkRun& run) {
+  const auto* const format =
+      std::ranges::find(kTrainingFormats, run.imported_from, &TrainingFormat::name);
+  return run.plan.tp * (format != std::end(kTrainingFormats) && format->hides_cp ? 1 : run.plan.cp);
 }
 
 FrameworkRun read_fine_tuning_run(std::span<const RunFile> files, const NamedFiles& named,

@@ -36,6 +36,9 @@ struct RunFile {
 /// `replaced`.
 Config config_of(const RunFile& file, const std::map<std::string, std::string>& replaced);
 
+/// Returns the number of GPUs that the Trainer of `run` counts as one replica in its batch sizes.
+std::int64_t gpus_of_logged_replica(const FrameworkRun& run);
+
 /// Imports the run that `files` describe together: at most one training config, one Accelerate
 /// config and one DeepSpeed config. Each override in `replaced` applies to the Accelerate config if
 /// that file has the key, and otherwise to the training config. Throws Error(kUnsupported) for
