@@ -320,7 +320,9 @@ class Logs(Case):
         # ms-swift's Trainer counts the 4 GPUs as replicas, so they must not become 8.
         self.write("b.yml", "model: meta-llama/Meta-Llama-3-8B\ntuner_type: lora\nmax_length: 4096\n"
                    "per_device_train_batch_size: 2\ngradient_accumulation_steps: 4\nsequence_parallel_size: 2\n")
-        self.assertIn("is 4 in the log, but 2", self.run_import("b.yml --log a.log", 3).stderr)
+        refusal = self.run_import("b.yml --log a.log", 3).stderr
+        self.assertIn("is 4 in the log, but 2", refusal)
+        self.assertIn("give the step time instead of the log", refusal)
 
     def test_the_trainer_knows_of_autotp_under_any_framework(self) -> None:
         self.write_log()

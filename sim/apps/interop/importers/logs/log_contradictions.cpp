@@ -76,6 +76,10 @@ void compare_logged_facts(const TrainingLog& log, const Scenario& scenario,
         log_mismatch(log, log.facts.at(row.fact).line,
                      "the " + std::string(row.name) + " is " + std::to_string(logged),
                      std::to_string(configured)));
+    if (row.fact == RunFact::kGlobalBatch && logged == configured * scenario.plan.cp)
+      problems.back().message +=
+          ". If the framework splits sequences without the Trainer, as ms-swift does, its log's "
+          "sizes and rates are too large; give the step time instead of the log";
   }
 }
 
