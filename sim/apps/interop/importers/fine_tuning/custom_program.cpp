@@ -112,11 +112,23 @@ void read_custom_program(Config& config, FineTune& tune) {
         "the program loads the model in 16 bits, as Transformers 5 does by default; for fp32, the "
         "default of Transformers 4, add --set dtype=float32",
         {{"bits", "16"}}, "--set");
-  if (!is_dpo) return;
+  read_program_loss(config, is_dpo, tune);
+}
+
+void read_program_loss(Config& config, bool is_dpo, FineTune& tune) {
+  if (!is_dpo) {
+    // Any other loss_type is the program's own, and stays unknown.
+    const Flag* const type = config.peek("loss_type");
+    if (type == nullptr || !has_neutral_value(*type, "chunked_nll")) return;
+    config.find("loss_type");
+    tune.run.training.loss = tune.run.training.loss.value_or(Loss::kChunkedNll);
+    return;
+  }
   config.require_one_of("loss_type", kDpoLosses);
   use_dpo({.beta = config.number("beta", 0.1),
            .is_precomputed = config.on("precompute_ref_log_probs"),
-           .has_own_reference = names_reference_model(config, tune)},
+           .has_own_reference =
+               config.on("force_use_ref_model") || names_reference_model(config, tune)},
           tune);
 }
 

@@ -9,6 +9,10 @@ namespace stepcast {
 /// Reads the LoRA and quantization settings, using TRL's key names and PEFT's default values.
 void read_program_adapters(Config& config, FineTune& tune);
 
+/// Reads the loss of SFT or the settings of DPO, using TRL's key names. Call it after
+/// read_trainer_arguments().
+void read_program_loss(Config& config, bool is_dpo, FineTune& tune);
+
 /// Copies each setting that has a common non-TRL name to the equivalent TRL key, such as use_lora
 /// to use_peft. Records a problem if a value has no TRL equivalent, or if the config loads saved
 /// adapters but does not specify use_peft.

@@ -28,9 +28,12 @@ void read_arguments_from_options(Config& config, FineTune& tune) {
                          tune);
   tune.run.training.seq_len = config.count("max_length", tune.run.training.seq_len);
   if (config.on("padding_free")) tune.lengths.batching = Batching::kPaddingFree;
-  if (config.on("packing")) tune.lengths.batching = Batching::kPacked;
+  config.require_one_of("packing_strategy", "bfd wrapped");
+  if (config.on("packing"))
+    tune.lengths.batching =
+        config.word("packing_strategy") == "wrapped" ? Batching::kConcatenated : Batching::kPacked;
   tune.run.plan.replicas.offload_activations |= config.on("activation_offloading");
-  if (stated_trainer(config) == "dpo") use_dpo({}, tune);
+  read_program_loss(config, stated_trainer(config) == "dpo", tune);
   tune.assume("trainer_defaults",
               "the script uses Transformers' Trainer; --set changes any of its arguments" +
                   (assumed.empty() ? "" : ", such as" + assumed),

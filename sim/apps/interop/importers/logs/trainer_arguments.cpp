@@ -23,13 +23,23 @@ constexpr std::string_view kStepArguments[] = {"per_device_train_batch_size",
                                                "deepspeed",
                                                "fsdp"};
 
-/// The switches that only TRL's lists have. They are stored only if they are on.
-constexpr const char* kTrlSwitches[] = {"packing", "padding_free", "use_liger",
-                                        "activation_offloading"};
+/// The switches that are stored only if they are on. Most of them are TRL's.
+constexpr const char* kLoggedSwitches[] = {"packing",
+                                           "padding_free",
+                                           "use_liger",
+                                           "activation_offloading",
+                                           "precompute_ref_log_probs",
+                                           "force_use_ref_model",
+                                           "reference_free",
+                                           "group_by_length"};
 
-/// The keys of the dictionary fsdp_config that affect a step.
-constexpr const char* kLoggedFsdpKeys[] = {"version", "reshard_after_forward", "cpu_offload",
-                                           "auto_wrap_policy", "activation_checkpointing"};
+/// The arguments that are dictionaries, each with its keys that affect a step.
+constexpr std::pair<const char*, const char*> kLoggedDictionaries[] = {
+    {"fsdp_config",
+     "version reshard_after_forward cpu_offload auto_wrap_policy activation_checkpointing"},
+    {"gradient_checkpointing_kwargs", "every_n_layers offload use_reentrant"},
+    {"liger_kernel_config", "cross_entropy fused_linear_cross_entropy"},
+    {"parallelism_config", "tp_size cp_size sp_size"}};
 
 constexpr std::string_view kNameLetters = "abcdefghijklmnopqrstuvwxyz0123456789_";
 
@@ -87,6 +97,10 @@ void TrainerArguments::add(const PlainLine& line) {
   if (begins_trainer_arguments(line)) {
     is_in_list_ = true;
     if (first_line_ == 0) first_line_ = number;
+    // TRL names the class of the arguments after the method, as in "DPOConfig(".
+    const std::string heading = lower_case(line.text.substr(0, line.text.find("Config(")));
+    for (const char* method : {"dpo", "cpo", "simpo", "orpo", "kto", "bco", "gkd", "prm", "reward"})
+      if (heading.ends_with(method)) values_["trainer"] = method;
   }
   const std::string_view text = bare_line(line.text);
   const std::string_view name = text.substr(0, text.find('='));
@@ -125,23 +139,32 @@ bool TrainerArguments::read_rows(std::string_view text, int line) {
   if (is_listed(text, "output_dir=*, logging_dir=*, run_name=*, resume_from_checkpoint=*,") &&
       std::ranges::count(text, ',') == 1)
     return true;
-  for (const char* const name : kTrlSwitches)
+  const auto value_of = [&](std::string_view name) {
+    return argument_value(text_after_argument(text, name).value_or("")).value_or("");
+  };
+  for (const char* const name : kLoggedSwitches)
     if (text_after_argument(text, name).value_or("").starts_with("True")) values_[name] = "True";
+  // The releases of TRL that have no packing_strategy concatenate the samples.
+  if (const std::string strategy = value_of("packing_strategy"); values_.contains("packing")) {
+    values_.emplace("packing_strategy", "wrapped");
+    if (!is_one_of(strategy, {"", "wrapped"})) values_["packing_strategy"] = "bfd";
+  }
+  if (value_of("loss_type") == "chunked_nll") values_["loss_type"] = "chunked_nll";
+  if (const std::string factor = value_of("label_smoothing_factor"); number_of<double>(factor) > 0)
+    values_["label_smoothing_factor"] = factor;
   // Outside TRL, max_length may limit text generation instead of the samples.
   is_trl_ |= text_after_argument(text, "dataset_num_proc").has_value();
   for (const char* const name : {"max_length", "max_seq_length"})
-    if (const auto limit = argument_value(text_after_argument(text, name).value_or(""));
-        is_trl_ && limit && number_of<int>(*limit) > 0)
-      values_["max_length"] = *limit;
-  if (const auto gpus = argument_value(text_after_argument(text, "_n_gpu").value_or(""));
-      gpus && number_of<int>(*gpus) > 1)
-    values_["_n_gpu"] = *gpus;
-  std::string_view fsdp = text_after(text, "fsdp_config={").value_or("");
-  fsdp = fsdp.substr(0, fsdp.find("},"));
-  for (const std::string name : kLoggedFsdpKeys)
-    if (const auto words = split_at(text_after(fsdp, "'" + name + "': ").value_or(""), "',}");
-        !words.empty())
-      values_["fsdp_config." + name] = words[0];
+    if (is_trl_ && number_of<int>(value_of(name)) > 0) values_["max_length"] = value_of(name);
+  if (number_of<int>(value_of("_n_gpu")) > 1) values_["_n_gpu"] = value_of("_n_gpu");
+  for (const auto& [name, keys] : kLoggedDictionaries) {
+    std::string_view entries = text_after(text, name + std::string("={")).value_or("");
+    entries = entries.substr(0, entries.find("},"));
+    for (const std::string& key : split_at(keys, " "))
+      if (const auto words = split_at(text_after(entries, "'" + key + "': ").value_or(""), "',}");
+          !words.empty() && !(key.ends_with("_size") && words[0] == "1"))
+        values_[name + ("." + key)] = words[0];
+  }
   bool has_row = false;
   for (const std::string_view name : kStepArguments) {
     const auto rest = text_after_argument(text, name);
