@@ -918,6 +918,46 @@ class TrainerOutput(Importing):
         run = self.run_import(self.write("adapter_config.json", self.ADAPTERS), f"--log {log} --seq-len 64")
         self.assert_fields(run, {"samples": 1000, "epochs": 2})
 
+    def import_logged(self, name: str, *rows: str) -> Run:
+        rows = ("bf16=True", "gradient_checkpointing=True", "per_device_train_batch_size=2", *rows)
+        log = self.write("train.log", f"Training/evaluation parameters {name}(\n" + ",\n".join(rows) + ",\n)\n")
+        return self.run_import(log, "--model gpt2 --seq-len 64 --gpus 1")
+
+    def test_logged_arguments_count_like_saved_ones(self) -> None:
+        self.assert_fields(self.import_logged("SFTConfig", "loss_type=chunked_nll", "packing_strategy=bfd"),
+                           {"loss": "chunked_nll"})
+        # TRL had no packing_strategy while it concatenated the samples.
+        for rows, batching in ((["packing_strategy=ffd"], "packed"), (["packing_strategy=wrapped"], "concatenated"),
+                               ([], "concatenated")):
+            self.assert_fields(self.import_logged("SFTConfig", "packing=True", *rows), {"batching": batching})
+        self.assert_fields(self.import_logged("SFTConfig", "gradient_checkpointing_kwargs={'every_n_layers': 2}",
+                                              "parallelism_config={'tp_size': 1, 'cp_size': 1}"),
+                           {"recompute": "every 2"})
+        self.assert_rejected(self.import_logged("SFTConfig", "parallelism_config={'cp_size': 4}"), 6, "cp_size")
+
+    def test_the_class_of_logged_arguments_states_the_method(self) -> None:
+        self.assert_fields(self.import_logged("DPOConfig", "precompute_ref_log_probs=True"),
+                           {"objective": "dpo", "reference": "precomputed"})
+        for method in ("CPO", "GKD"):
+            self.assert_rejected(self.import_logged(method + "Config"), 6, method.lower())
+
+    def test_each_message_of_torchtitan_counts(self) -> None:
+        def log(message: str) -> pathlib.Path:
+            return self.write("titan.log", "".join(f"[titan] - INFO - {line}\n" for line in (
+                "Building 1-D device mesh with ['dp_shard'], [8]", "Building llama3 8B", message, message,
+                "Trainer is initialized with local batch size 1, global batch size 8, sequence length 512, total")))
+        self.assert_fields(self.stepcast("import", "auto", log("Converted Linear layers to MXFP8Linear"),
+                                         "--topology", "b200"), {"precision": "mxfp8"})
+        self.assert_rejected(self.run_import(log("Converted Linear layers to NVFP4Linear")), 6, "nvfp4")
+        toml = self.write("run.toml", '[model]\nname = "llama3"\nflavor = "8B"\n'
+                                      '[training]\nlocal_batch_size = 1\nseq_len = 512\n')
+        self.assert_rejected(self.run_import(toml, f"--log {log('Swapped to MXLinear layers')}"), 3, "fp8 in the log")
+        toml.write_text(toml.read_text() + '[activation_checkpoint]\nmode = "full"\n')
+        file = log("Applied selective activation checkpointing to the model")
+        file.write_text(file.read_text() + "".join(
+            f"[titan] - INFO - step: {step} loss: 6.3 memory: 40.00GiB(50.00%) tps: 1,000\n" for step in range(1, 30)))
+        self.assertIn("only with selective_ac_option = 1", self.run_import(toml, f"--log {file}").stderr)
+
     def test_memory_tracker_casts_doubt_on_the_step_time(self) -> None:
         for metric, has_note in (("", False), (", 'before_init_mem_cpu': 1000", True)):
             log = self.write("train.log", f"{{'train_runtime': 10.0, 'train_steps_per_second': 0.5{metric}}}\n")

@@ -42,11 +42,6 @@ constexpr FactRow kFactRows[] = {
 };
 // clang-format on
 
-double tokens_per_gpu_of(const Scenario& scenario) {
-  return static_cast<double>(scenario.training.global_batch_size) *
-         static_cast<double>(scenario.training.seq_len) / static_cast<double>(scenario.num_gpus);
-}
-
 /// Returns descriptions of the precision, recomputation, virtual stages and expert parallelism.
 /// Like the numbers in kFactRows, these settings must agree between a log and its scenario.
 std::vector<std::string> main_settings(const Plan& plan, const Training& training) {
@@ -124,8 +119,10 @@ void compare_titan_messages(const TrainingLog& log, const Scenario& scenario,
       (mode == "selective" && plan.recompute == Recompute::kNone))
     problems.push_back(log_mismatch(log, 0, "activation checkpointing is " + mode,
                                     plan.recompute == Recompute::kNone ? "off" : "selective"));
-  if (!logged(kTitanFloat8Key).empty() && scenario.training.precision != Dtype::kFp8)
-    problems.push_back(log_mismatch(log, 0, "the precision is fp8",
+  const std::string converters = logged(kTitanConvertersKey);
+  if (const Dtype precision = is_listed("nvfp4", converters) ? Dtype::kFp4 : Dtype::kFp8;
+      !converters.empty() && scenario.training.precision != precision)
+    problems.push_back(log_mismatch(log, 0, "the precision is " + std::string(name_of(precision)),
                                     std::string(name_of(scenario.training.precision))));
 }
 
@@ -156,9 +153,10 @@ void compare_tokens_per_gpu(const TrainingLog& log, const Scenario& scenario,
       log.stated(RunFact::kGlobalBatch) > 0)
     return;
   if (log.format != LogFormat::kTorchtitan) return;
-  const double tokens =
-      measurement_of(log, scenario).times.tokens_per_step / static_cast<double>(scenario.num_gpus);
-  const double configured = tokens_per_gpu_of(scenario);
+  const auto gpus = static_cast<double>(scenario.num_gpus);
+  const double tokens = measurement_of(log, scenario).times.tokens_per_step / gpus;
+  const double configured = static_cast<double>(scenario.training.global_batch_size) *
+                            static_cast<double>(scenario.training.seq_len) / gpus;
   if (tokens > 0 && std::abs(tokens / configured - 1) > 0.1)
     problems.push_back(log_mismatch(log, 0,
                                     "a step has about " + with_thousands(tokens) +

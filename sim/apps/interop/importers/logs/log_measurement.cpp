@@ -4,6 +4,7 @@
 #include <filesystem>
 
 #include "sim/apps/interop/importers/logs/gpu_name.h"
+#include "sim/apps/interop/importers/logs/torchtitan_messages.h"
 #include "sim/apps/interop/timings/step_reading.h"
 #include "sim/apps/interop/timings/typed_figures.h"
 #include "sim/base/plain_text.h"
@@ -227,6 +228,13 @@ LogMeasurement measurement_of(const TrainingLog& log, const Scenario& scenario,
         "the step time may not be representative: with skip_memory_metrics=False, Transformers' "
         "memory tracker spins in a Python thread, which can make a CPU-bound step 2 to 10 times "
         "slower"));
+  if (const auto mode = log.torchtitan_settings.find(kTitanRecomputeKey);
+      mode != log.torchtitan_settings.end() && mode->second == "selective" &&
+      scenario.plan.recompute == Recompute::kFull && result.figures.step_time > Seconds(0))
+    result.notes.push_back(
+        warning_note("selective_recompute",
+                     "the log has selective activation checkpointing, which is the scenario's full "
+                     "recomputation only with selective_ac_option = 1"));
   measure_memory(log, scenario, result);
   if (log.times) {
     // A size in a log without steps is of the start-up. The readers of Megatron-LM and torchtitan

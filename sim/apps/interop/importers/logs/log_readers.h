@@ -10,6 +10,12 @@
 
 namespace stepcast {
 
+/// A row of a table of log messages: a line that has `text` states the setting `key`.
+struct SettingMessage {
+  std::string_view text;
+  const char *key, *value;
+};
+
 class LogReader {
  public:
   virtual ~LogReader() = default;

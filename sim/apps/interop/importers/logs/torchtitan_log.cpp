@@ -133,8 +133,7 @@ class TorchtitanLogReader final : public LogReader {
     // Ignore the message if the log is not yet known to be torchtitan's, since other programs print
     // similar messages. Also ignore it after the first step, when it may be a delayed rank's copy.
     if (log_.has_steps || !(has_begun() || line.has("[titan]"))) return;
-    for (auto& [key, value] : settings_of_titan_message(line.text))
-      log_.torchtitan_settings[key] = std::move(value);
+    add_settings_of_titan_message(line.text, log_.torchtitan_settings);
     if (line.has("Using pipeline schedule "))
       log_.state(RunFact::kPipelineStages, count_after(line.text, "microbatches and", " stages"),
                  line.number);

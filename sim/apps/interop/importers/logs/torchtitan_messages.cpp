@@ -1,29 +1,28 @@
 #include "sim/apps/interop/importers/logs/torchtitan_messages.h"
 
+#include "sim/apps/interop/importers/logs/log_readers.h"
 #include "sim/apps/interop/importers/logs/torchtitan_model.h"
-#include "sim/apps/interop/timings/log_text.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/plain_text.h"
 
 namespace stepcast {
 namespace {
 
-struct TitanMessage {
-  std::string_view text;
-  const char *key, *value;
-};
-
-constexpr TitanMessage kTitanMessages[] = {
+constexpr SettingMessage kTitanMessages[] = {
     {"Applied full activation checkpointing", kTitanRecomputeKey, "full"},
     {"Applied FullAC activation checkpointing", kTitanRecomputeKey, "full"},
     {"Applied selective activation checkpointing", kTitanRecomputeKey, "selective"},
     {"Applied SelectiveAC activation checkpointing", kTitanRecomputeKey, "selective"},
     {" budget option", kTitanRecomputeKey, "memory_budget"},
     {"TransformerBlock with torch.compile", "compile.enable", "true"},
-    {"Swapped to Float8Linear", kTitanFloat8Key, "true"},
     {"enable_fsdp_float8_all_gather=True", "float8.enable_fsdp_float8_all_gather", "true"},
     {"Float8 training active with recipe rowwise", "float8.recipe_name", "rowwise"},
-    {"Swapped to MXLinear", "model.converters", "mx"},
+    {"Swapped to Float8Linear", kTitanConvertersKey, "float8"},
+    {"Swapped to MXLinear", kTitanConvertersKey, "mx"},
+    {"layers to MXFP8Linear", kTitanConvertersKey, "mx"},
+    {"layers to NVFP4Linear", kTitanConvertersKey, "nvfp4"},
+    {" to use dynamic float8", kTitanConvertersKey, "quantize.grouped_mm.float8"},
+    {" to use dynamic mxfp8", kTitanConvertersKey, "quantize.grouped_mm.mx"},
     {"Async Tensor Parallelism", "parallelism.enable_async_tensor_parallel", "true"},
     {"Async TP is enabled", "parallelism.enable_async_tensor_parallel", "true"},
     {"Applied CPU Offloading", "training.enable_cpu_offload", "true"},
@@ -35,10 +34,17 @@ std::vector<std::string> words_after(std::string_view line, std::string_view lab
 
 }  // namespace
 
-std::map<std::string, std::string> settings_of_titan_message(std::string_view line) {
-  std::map<std::string, std::string> settings;
-  for (const auto& [text, key, value] : kTitanMessages)
-    if (text_after(line, text)) settings[key] = value;
+void add_settings_of_titan_message(std::string_view line,
+                                   std::map<std::string, std::string>& settings) {
+  for (const auto& [text, key, value] : kTitanMessages) {
+    if (!text_after(line, text)) continue;
+    std::string& stored = settings[key];
+    // The converters are a list, and each rank repeats their messages.
+    if (stored.empty() || key != std::string_view(kTitanConvertersKey))
+      stored = value;
+    else if (!is_listed(value, stored))
+      stored += std::string(" ") + value;
+  }
   if (const auto built = titan_flavor_in(line)) {
     settings["model.name"] = built->name;
     settings["model.flavor"] = built->flavor;
@@ -51,7 +57,6 @@ std::map<std::string, std::string> settings_of_titan_message(std::string_view li
   }
   if (const std::int64_t count = count_after(line, "local batch size", ","))
     settings["training.local_batch_size"] = std::to_string(count);
-  return settings;
 }
 
 std::string inferred_titan_config(const TrainingLog& log) {

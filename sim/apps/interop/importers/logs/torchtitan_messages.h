@@ -12,11 +12,11 @@ namespace stepcast {
 
 inline constexpr const char* kTitanScheduleKey = "parallelism.pipeline_parallel_schedule";
 inline constexpr const char* kTitanRecomputeKey = "activation_checkpoint.mode";
-inline constexpr const char* kTitanFloat8Key = "float8.enable_float8_linear";
+inline constexpr const char* kTitanConvertersKey = "model.converters";
 
-/// Returns the settings that the log line `line` reports, as a map from torchtitan configuration
-/// key to value.
-std::map<std::string, std::string> settings_of_titan_message(std::string_view line);
+/// Adds the settings that the log line `line` reports to `settings`, under torchtitan's keys.
+void add_settings_of_titan_message(std::string_view line,
+                                   std::map<std::string, std::string>& settings);
 
 /// Reconstructs a torchtitan configuration, as JSON, from the start-up messages in `log`. Returns
 /// "" if the messages lack the model, the device mesh or the batch size.

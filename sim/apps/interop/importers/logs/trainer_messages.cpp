@@ -1,16 +1,11 @@
 #include "sim/apps/interop/importers/logs/trainer_messages.h"
 
-#include "sim/apps/interop/timings/log_text.h"
+#include "sim/apps/interop/importers/logs/log_readers.h"
 
 namespace stepcast {
 namespace {
 
-struct TrainerMessage {
-  std::string_view text;
-  const char *key, *value;
-};
-
-constexpr TrainerMessage kTrainerMessages[] = {
+constexpr SettingMessage kTrainerMessages[] = {
     {"Gradient checkpointing enabled", "gradient_checkpointing", "true"},
     {"compute dtype: torch.bfloat16", "bf16", "true"},
     {"compute dtype: torch.float16", "fp16", "true"},

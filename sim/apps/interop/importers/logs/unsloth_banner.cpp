@@ -3,19 +3,15 @@
 #include <algorithm>
 #include <cmath>
 
+#include "sim/apps/interop/importers/logs/log_readers.h"
 #include "sim/base/text_encoding.h"
 
 namespace stepcast {
 namespace {
 
-struct UnslothMessage {
-  std::string_view text;
-  const char *key, *value;
-};
-
 /// The messages of Unsloth that state a setting. The one about offloaded "gradients" comes from its
 /// activation checkpointing, which moves each layer's input to the host.
-constexpr UnslothMessage kUnslothMessages[] = {
+constexpr SettingMessage kUnslothMessages[] = {
     {"Will smartly offload gradients", "gradient_checkpointing", "true"},
     {"Padding-free auto-enabled", "padding_free", "true"},
     {"Padding-free enabled", "padding_free", "true"},
