@@ -79,12 +79,12 @@ TEST(ScriptFlags, DeclarationsRedirectionsAndErrexitAgreeWithBash) {
         "echo S=1 >v; f() { { echo S=8; return; } >v; }; f; . ./v",
         "S=$(set -e; echo 8; false; echo 1)", "S=$(bash -ec 'echo 8; false; echo 1')",
         R"sh(S=$(bash -ac 'X=8; sh -c "echo \${X:-1}"'))sh", R"sh(S=1; [ ! "" -a "" ] && S=8)sh",
-        "S=1; $(false) || S=8", "S=8; false; eval ' ' || S=1",
+        "declare -A M=([tp]=7 [2]=1); tp=2; S=$((M[tp]+1))", "S=1; $(false) || S=8",
+        "S=8; false; eval ' ' || S=1",
         "set -e; S=$(false; echo 8); false && :; ! :; f() { false; :; }; f || S=1"})
     expect_result(script + kTrain + "--seq-length $S --bf16", "--seq-length 8 --bf16");
   for (const char* script :
-       {"X=8; A=(X); S=${!A[0]}", "declare -A M=([tp]=7); tp=2; S=$((M[tp]+1))",
-        R"sh(S=1; [ -n "$(ls nothing 2>&1 >/dev/null)" ] && S=8)sh",
+       {"X=8; A=(X); S=${!A[0]}", R"sh(S=1; [ -n "$(ls nothing 2>&1 >/dev/null)" ] && S=8)sh",
         "S=$(echo 8; exec >/dev/null; echo 1)", "echo S=1 >v; exec 3>v; echo S=8 >&3; . ./v",
         "S=$({ cat; cat; } <<< 8)", "X=1; echo 'set -- 8' >v; . ./v a; S=${1:-1}"})
     expect_result(script + kTrain + "--seq-length $S", "error: ");

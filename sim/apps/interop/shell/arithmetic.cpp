@@ -93,11 +93,11 @@ class Expression {
     return std::string(std::exchange(rest_, rest_.substr(size)).substr(0, size));
   }
 
-  Number get(const std::string& name, Number index = 0) {
+  Number get(const std::string& name, Number index = 0, std::string_view key = "0") {
     if (reach_ == Reach::kNo) return 0;
     if (!index) return std::nullopt;
     const Budget::Level level(budget_);
-    return Expression(variables_.get(name, *index), variables_, budget_, unknown_).value();
+    return Expression(variables_.get(name, *index, key), variables_, budget_, unknown_).value();
   }
   Number set(const std::string& name, Number value) {
     if (reach_ != Reach::kNo) variables_.set(name, reach_ == Reach::kYes ? value : std::nullopt);
@@ -192,7 +192,9 @@ class Expression {
     is_invalid_ |= text.empty();
     if (!is_name(text)) return integer_constant(text);
     if (take("[")) {
+      std::string_view key = rest_;
       const Number index = sequence();
+      key.remove_suffix(rest_.size());
       expect("]");
       // Assignments to array elements are not modeled in arithmetic expressions, so mark the whole
       // array as unknown.
@@ -200,7 +202,7 @@ class Expression {
           rest_.starts_with("++") || rest_.starts_with("--") ||
           (rest_.find('=') == 1 && rest_.find_first_of("+-*/%&|^") == 0))
         return set(text, std::nullopt);
-      return get(text, index);
+      return get(text, index, key);
     }
     const Number value = get(text);
     for (const std::string sign : {"+", "-"})

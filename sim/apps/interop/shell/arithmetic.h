@@ -13,8 +13,8 @@ namespace stepcast::shell {
 
 /// Gives an expression access to the script's variables.
 struct ArithmeticVariables {
-  /// Returns the text of a variable, or of its element `index`.
-  std::function<std::string(const std::string& name, std::int64_t index)> get;
+  /// Returns the text of a variable's element `index`, or of `key` in an associative array.
+  std::function<std::string(const std::string& name, std::int64_t index, std::string_view key)> get;
   /// Assigns `value` to the variable `name`. nullopt means that the new value is unknown.
   std::function<void(const std::string& name, std::optional<std::int64_t> value)> set;
 };

@@ -92,12 +92,12 @@ std::string Interpreter::unsupported(const std::string& written, std::string_vie
 std::string Interpreter::arithmetic(const std::string& expression, const std::string& written) {
   const ArithmeticVariables variables{
       .get =
-          [&](const std::string& name, std::int64_t index) {
-            const Fields values = element(name, std::to_string(index)).values;
-            // The key of an associative array is text, which `index` matches only if it is a
-            // number.
-            return values.empty() && environment_.get(name).is_map ? unsupported(written)
-                                                                   : joined(values);
+          [&](const std::string& name, std::int64_t index, std::string_view key) {
+            const Variable* const found = environment_.find(name);
+            const bool is_map = found != nullptr && found->is_map;
+            const Fields values =
+                element(name, is_map ? std::string(key) : std::to_string(index)).values;
+            return values.empty() && is_map ? unsupported(written) : joined(values);
           },
       .set =
           [&](const std::string& name, std::optional<std::int64_t> value) {
