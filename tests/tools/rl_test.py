@@ -174,6 +174,14 @@ class Rl(unittest.TestCase):
         self.assertRegex(str(megatron["left_out"]), "lora.rank.*ref.megatron.param_offload")
         self.assertIn("ignores", self.stepcast("import verl run.sh --topology h100 -o -").stderr)
 
+    def test_every_fsdp_size_of_verl_is_imported(self) -> None:
+        script = SCRIPT + "actor_rollout_ref.actor.fsdp_config.fsdp_size="
+        self.assertEqual(self.imported(script + "1")["plan"].get("zero_stage", 0), 0)
+        # The smallest group of whole FSDP and Ulysses groups has lcm(2, 4) ranks.
+        scenario = self.imported(script + "2 actor_rollout_ref.actor.ulysses_sequence_parallel_size=4", "--gpus 8")
+        self.assertEqual(scenario["plan"]["shard_group"], 4)
+        self.assertIn("fsdp_size=2", str(scenario["left_out"]))
+
     def test_settings_that_are_not_modeled_are_stored(self) -> None:
         settings = {"rollout.enable_prefix_caching": False, "actor.fsdp_config.dtype": "float32",
                     "ref.log_prob_micro_batch_size": 64, "ref.log_prob_use_dynamic_bsz": True,

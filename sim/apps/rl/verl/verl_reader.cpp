@@ -1,8 +1,10 @@
 #include "sim/apps/rl/verl/verl_reader.h"
 
 #include <algorithm>
+#include <cmath>
 #include <filesystem>
 #include <memory>
+#include <numeric>
 
 #include "sim/apps/interop/importers/fine_tuning/base_model.h"
 #include "sim/apps/interop/importers/model_identity.h"
@@ -243,9 +245,21 @@ void VerlReader::read_fsdp(const VerlTrainerKeys& keys, std::string_view ulysses
       (config_.on("model.fsdp_config.cpu_offload") &&
        config_.on("model.fsdp_config.offload_params")))
     replicas.offload = Offload::kWeights;
-  if (const double size = config_.number(keys.fsdp + "fsdp_size", -1);
-      size >= 1 && size < static_cast<double>(gpus))
-    replicas.shard_group = static_cast<std::int64_t>(size);
+  const double fsdp_size = config_.number(keys.fsdp + "fsdp_size", -1);
+  const std::int64_t size =
+      fsdp_size >= 1 && fsdp_size < static_cast<double>(gpus) ? std::llround(fsdp_size) : 0;
+  if (size == 1) {  // Every rank holds the whole state.
+    plan_.zero_stage = 0;
+    replicas.reshard_after_forward = true;
+  } else if (size > 1) {
+    // verl's FSDP mesh is independent of its Ulysses mesh, but a plan nests the two.
+    replicas.shard_group = std::lcm(size, plan_.cp);
+    if (replicas.shard_group != size)
+      leave_out(settings_.left_out,
+                "fsdp_size=" + std::to_string(size) + ": the state is sharded over " +
+                    std::to_string(replicas.shard_group) +
+                    " GPUs, which are whole Ulysses groups, so the run needs more memory");
+  }
   is_pure_bf16_ = is_listed(config_.word(keys.fsdp + "model_dtype"), "bf16 bfloat16");
   read_adapters();
   set_replicas(gpus);

@@ -53,6 +53,7 @@ class VerlReader {
   Config& config_;
   const FrameworkOptions& options_;
   Plan plan_;
+  bool is_megatron_ = false;
   /// The run's own checkpoint if --model selects a model of other sizes, and otherwise empty.
   std::string replaced_model_;
 
@@ -66,7 +67,7 @@ class VerlReader {
   void refuse_unknown_values();
 
   std::string model_;
-  bool is_megatron_ = false, is_fp8_ = false, is_pure_bf16_ = false;
+  bool is_fp8_ = false, is_pure_bf16_ = false;
   std::int64_t lora_rank_ = 0;
   std::vector<std::string> lora_targets_;
 };

@@ -250,7 +250,7 @@ class VerlRlReader : VerlReader {
       compare("ref.log_prob_micro_batch_size_per_gpu", std::to_string(size));
       compare("ref.log_prob_micro_batch_size", std::to_string(size * plan_.dp));
     }
-    if (plan_.zero_stage == 3)
+    if (!is_megatron_)
       compare("ref.ulysses_sequence_parallel_size", std::to_string(plan_.cp));
     else
       compare("ref.megatron.param_offload", rl_.offload ? "true" : "false");
