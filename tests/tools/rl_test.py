@@ -182,6 +182,23 @@ class Rl(unittest.TestCase):
         self.assertEqual(scenario["plan"]["shard_group"], 4)
         self.assertIn("fsdp_size=2", str(scenario["left_out"]))
 
+    def test_each_worker_pads_and_splits_sequences_as_in_verl(self) -> None:
+        megatron = SCRIPT + "--config-name=ppo_megatron_trainer "
+        engines = "trainer.use_legacy_worker_impl=disable actor_rollout_ref.model.use_remove_padding=False"
+        for script in (megatron + "actor_rollout_ref.actor.megatron.use_remove_padding=False",
+                       megatron + engines, SCRIPT + engines):
+            scenario = self.imported(script)
+            self.assertNotIn("padded", scenario["rl"])
+            self.assertIn("longest sequence", str(scenario["left_out"]))
+        script = SUPERVISED.strip().replace("fsdp_", "") + " engine=megatron model.use_remove_padding=False"
+        self.assertEqual(self.imported(script, "--mean-length 100")["training"]["batching"], "padded")
+        script = SCRIPT + "actor_rollout_ref.actor.fsdp_config.ulysses_sequence_parallel_size=2"
+        for legacy, cp in ("enable", 1), ("disable", 2):
+            plan = self.imported(f"{script} trainer.use_legacy_worker_impl={legacy}")["plan"]
+            self.assertEqual(plan.get("cp", 1), cp)
+        self.imported(megatron)
+        self.assertIn("rl.padded is", self.stepcast("export verl run.json --set rl.padded=true -o -").stdout)
+
     def test_settings_that_are_not_modeled_are_stored(self) -> None:
         settings = {"rollout.enable_prefix_caching": False, "actor.fsdp_config.dtype": "float32",
                     "ref.log_prob_micro_batch_size": 64, "ref.log_prob_use_dynamic_bsz": True,

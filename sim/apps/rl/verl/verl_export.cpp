@@ -345,11 +345,13 @@ std::string unexpressed_fields(const RlScenario& scenario, const std::string& co
   const JsonValue plan = parse_json(plan_json.text(), "plan").root();
   std::string ignored = scenario.rl.token_budget > 0 ? "micro_batch_size" : "";
   if (!plan.member("cp_exchange")) ignored += " cp_exchange";
-  const std::string lines =
+  std::string lines =
       differing_members("plan", plan, *written.member("plan"), ignored) +
       differing_members("training", parse_json(training_json.text(), "training").root(),
                         *written.member("training"),
                         "global_batch_size seq_len precision optimizer loss expert_load targets");
+  if (scenario.rl.padded && !written.member("rl")->member("padded"))
+    lines += "#   rl.padded is to the longest sequence of a microbatch, not to the limits\n";
   return lines.empty() ? "" : "# verl has no setting for all that was predicted:\n" + lines;
 }
 

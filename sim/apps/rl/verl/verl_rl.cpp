@@ -181,8 +181,21 @@ class VerlRlReader : VerlReader {
     // lists the key if its release has it.
     rl_.old_log_probs = !config_.on("algorithm.rollout_correction.bypass_mode",
                                     has_word("one_step_off") && !settings_.is_log());
-    rl_.padded =
-        !config_.on(effective_key("actor.use_remove_padding", "model.use_remove_padding"), true);
+  }
+
+  /// Only the legacy FSDP worker pads to the length limits. The other workers pad to the longest
+  /// sequence of a microbatch.
+  void read_padding(bool has_engine_workers) {
+    const char* key = effective_key("actor.use_remove_padding", "model.use_remove_padding");
+    if (is_megatron_) key = "actor.megatron.use_remove_padding";
+    if (has_engine_workers) key = "model.use_remove_padding";
+    // ppo_megatron_trainer.yaml turns the model's setting off.
+    const bool is_off_by_default = has_engine_workers && has_word("megatron_trainer");
+    if (config_.on(key, !is_off_by_default)) return;
+    rl_.padded = !is_megatron_ && !has_engine_workers;
+    if (!rl_.padded)
+      leave_out(settings_.left_out,
+                std::string(key) + "=False: the padding to the longest sequence of a microbatch");
   }
 
   /// Reads whether the rollout engines share the trainer's GPUs or have a separate pool. Returns
@@ -200,15 +213,13 @@ class VerlRlReader : VerlReader {
     const VerlTrainerKeys keys{"actor.fsdp_config.", "actor.megatron.", "actor.optim."};
     const bool is_megatron = has_word("megatron") || config_.word("actor.strategy") == "megatron" ||
                              config_.word("model_engine") == "megatron";
-    if (is_megatron) {
-      read_megatron(keys, gpus);
-      rl_.padded = !config_.on("actor.megatron.use_remove_padding", true);
-    } else {
-      read_fsdp(
-          keys,
-          "actor.ulysses_sequence_parallel_size actor.fsdp_config.ulysses_sequence_parallel_size",
-          gpus);
-    }
+    const std::string legacy_workers = config_.word("trainer.use_legacy_worker_impl");
+    // The legacy FSDP worker ignores the Ulysses size in fsdp_config.
+    std::string ulysses_keys = "actor.ulysses_sequence_parallel_size";
+    if (!is_listed(legacy_workers, "auto enable"))
+      ulysses_keys += " actor.fsdp_config.ulysses_sequence_parallel_size";
+    is_megatron ? read_megatron(keys, gpus) : read_fsdp(keys, ulysses_keys, gpus);
+    read_padding(legacy_workers == "disable");
     const std::string& own = is_megatron ? keys.megatron : keys.fsdp;
     const bool weights = config_.on(own + "param_offload"),
                optimizer = config_.on(own + "optimizer_offload");

@@ -36,8 +36,7 @@ class VerlSftReader : VerlReader {
                                       : !config_.on("use_remove_padding") || plan_.cp == 1;
     read_batch(has_engine && config_.on("data.use_dynamic_bsz", true), is_padded);
     std::string batching = is_padded ? "padded_to_max" : "padding_free";
-    if (!is_padded && engine != "megatron" && !config_.on("model.use_remove_padding", true))
-      batching = "padded";
+    if (!is_padded && !config_.on("model.use_remove_padding", true)) batching = "padded";
     const auto samples = static_cast<double>(samples_of_epoch(batch_));
     const double epochs = samples > 0 ? config_.number("trainer.total_epochs", 4) : 0;
     const bool reads_steps =
