@@ -199,6 +199,23 @@ class Rl(unittest.TestCase):
         self.imported(megatron)
         self.assertIn("rl.padded is", self.stepcast("export verl run.json --set rl.padded=true -o -").stdout)
 
+    def test_the_loss_and_frozen_weights_have_the_dtypes_of_verl(self) -> None:
+        training = self.imported(SUPERVISED)["training"]
+        self.assertEqual((training["loss"], training["adapters"]["upcast_frozen"]), ("plain", True))
+        self.assertEqual(self.imported(SUPERVISED.replace("fsdp_", ""))["training"]["loss"], "fused")
+        for dtype in "fp32", "bf16":
+            scenario = self.imported(SCRIPT + "actor_rollout_ref.model.lora_rank=8 "
+                                     f"actor_rollout_ref.actor.fsdp_config.model_dtype={dtype}")
+            self.assertEqual("upcast_frozen" in scenario["training"]["adapters"], dtype == "fp32")
+            script = self.stepcast("export verl run.json -o -").stdout
+            self.assertEqual("model_dtype=bf16" in script, dtype == "bf16")
+            self.assertNotIn("no setting", script)
+
+    def test_a_neutral_number_may_end_in_a_point(self) -> None:
+        self.assertNotIn("left_out", self.imported(
+            SCRIPT + "actor_rollout_ref.actor.entropy_coeff=0. "
+            "+actor_rollout_ref.actor.optim.override_optimizer_config.optimizer_offload_fraction=1."))
+
     def test_settings_that_are_not_modeled_are_stored(self) -> None:
         settings = {"rollout.enable_prefix_caching": False, "actor.fsdp_config.dtype": "float32",
                     "ref.log_prob_micro_batch_size": 64, "ref.log_prob_use_dynamic_bsz": True,

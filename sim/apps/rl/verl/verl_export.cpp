@@ -187,7 +187,8 @@ class VerlOverrides {
       worker_switch("actor.fsdp_config.reshard_after_forward", false);
     if (plan_.replicas.shard_group > 0)
       worker("actor.fsdp_config.fsdp_size", plan_.replicas.shard_group);
-    if (!scenario_.trainer.training.formats.master_weights)
+    const Training& training = scenario_.trainer.training;
+    if (training.adapters ? !training.adapters->upcast_frozen : !training.formats.master_weights)
       worker("actor.fsdp_config.model_dtype", "bf16");
     add_offload("actor.fsdp_config.");
   }

@@ -69,13 +69,13 @@ constexpr std::string_view kLeftOutParts =
 const KeyRow kLeftOutSettings[] = {
     {"actor.entropy_coeff",
      "the entropy's gradient, for which the update saves further copies of the logits",
-     "0 0.0 0.00 0.000"},
+     "0 0. 0.0 0.00 0.000"},
     {"actor.optim.optimizer optim.optimizer", "the optimizer is Adam with fp32 moments",
      "adam adamw"},
     {"*.use_precision_aware_optimizer", "the optimizer's state is counted in fp32"},
-    {"*.optimizer_offload_fraction", "all of the optimizer's state is offloaded", "1 1.0"},
+    {"*.optimizer_offload_fraction", "all of the optimizer's state is offloaded", "1 1.*"},
     {"model.lora.type", "the adapters are plain LoRA", "lora vlm_lora canonical_lora"},
-    {"model.lora.dropout", "the adapters have no dropout", "0 0.0"},
+    {"model.lora.dropout", "the adapters have no dropout", "0 0. 0.0"},
     {"model.lora.merge", "the engine applies the adapters separately"},
     {"ref.model.path", "the reference has the policy's sizes"},
     {"rollout.dtype", "the engine has 16-bit weights", "bfloat16 float16 bf16 fp16 auto"},
@@ -426,9 +426,9 @@ void VerlReader::begin_scenario(JsonWriter& json, std::int64_t gpus) {
   write_omissions(json, settings_.left_out);
 }
 
-void VerlReader::write_training(JsonWriter& json) const {
+void VerlReader::write_training(JsonWriter& json, const char* unchunked_loss) const {
   json.member("precision", is_fp8_ ? "fp8" : "bf16");
-  json.member("loss", config_.on("model.use_fused_kernels") ? "chunked" : "fused");
+  json.member("loss", config_.on("model.use_fused_kernels") ? "chunked" : unchunked_loss);
   if (is_pure_bf16_ && lora_rank_ == 0) json.member("master_weights", false);
   if (lora_rank_ == 0) return;
   json.key("adapters");
@@ -438,11 +438,9 @@ void VerlReader::write_training(JsonWriter& json) const {
     json.member("targets", "all_linear");
   else
     write_list(json, "targets", lora_targets_);
+  // FSDP loads the model in model_dtype, whose default is fp32, even if its weights are frozen.
+  if (!is_megatron_ && !is_pure_bf16_) json.member("upcast_frozen", true);
   json.end_object();
-}
-
-std::vector<Note> VerlReader::notes() const {
-  return setting_notes(settings_.assumed, settings_.left_out);
 }
 
 }  // namespace stepcast

@@ -9,7 +9,6 @@
 
 #include "sim/apps/interop/importers/run_import.h"
 #include "sim/apps/rl/verl/verl_settings.h"
-#include "sim/base/messages/note.h"
 
 namespace stepcast {
 
@@ -46,8 +45,7 @@ class VerlReader {
   /// Begins the scenario's JSON object, and writes all members except "training", "rl" and "run".
   void begin_scenario(JsonWriter& json, std::int64_t gpus);
   /// Writes the precision, loss and adapter members of the scenario's "training" object.
-  void write_training(JsonWriter& json) const;
-  std::vector<Note> notes() const;
+  void write_training(JsonWriter& json, const char* unchunked_loss = "fused") const;
 
   VerlSettings& settings_;
   Config& config_;

@@ -50,7 +50,8 @@ class VerlRlReader : VerlReader {
     write_fields(rl_fields(), json, rl_);
     json.end_object();
     json.end_object();
-    ImportedRun run{.scenario = json.text(), .notes = notes()};
+    ImportedRun run{.scenario = json.text(),
+                    .notes = setting_notes(settings_.assumed, settings_.left_out)};
     if (rl_.measured.step_time > Seconds(0))
       run.notes.push_back(source_note("measured_step_time",
                                       "measured: " + to_text(rl_.measured.step_time) +

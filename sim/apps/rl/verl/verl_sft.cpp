@@ -46,7 +46,9 @@ class VerlSftReader : VerlReader {
     check_settings();
     JsonWriter json;
     begin_scenario(json, gpus);
-    write_batch(json, batching);
+    // fsdp_sft_trainer calls PyTorch's cross entropy under autocast, which casts the logits to
+    // fp32.
+    write_batch(json, batching, has_engine ? "fused" : "plain");
     if (samples > 0 || limit > 0) {
       json.key("run");
       json.begin_object(JsonWriter::Layout::kOneLine);
@@ -56,7 +58,7 @@ class VerlSftReader : VerlReader {
       json.end_object();
     }
     json.end_object();
-    return {.scenario = json.text(), .notes = notes()};
+    return {.scenario = json.text(), .notes = setting_notes(settings_.assumed, settings_.left_out)};
   }
 
  private:
@@ -91,12 +93,12 @@ class VerlSftReader : VerlReader {
                                         std::to_string(of_replica / size) + " smaller ones");
   }
 
-  void write_batch(JsonWriter& json, const std::string& batching) const {
+  void write_batch(JsonWriter& json, const std::string& batching, const char* loss) const {
     json.key("training");
     json.begin_object();
     json.member("global_batch_size", batch_);
     json.member("seq_len", seq_len_);
-    write_training(json);
+    write_training(json, loss);
     if (options_.mean_length > 0) {
       json.key("lengths");
       json.begin_object(JsonWriter::Layout::kOneLine);
