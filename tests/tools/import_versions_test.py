@@ -59,6 +59,12 @@ class Versions(Imports):
             scenario = self.imported(SFT + "packing: true\n", "--versions", f"trl==0.19,transformers=={version}")
             self.assertEqual("dense_document_mask" in scenario["stack"], has_mask, version)
 
+    def test_a_patch_release_dates_the_other_packages(self) -> None:
+        # Transformers 4.49 appeared on 2025-02-17, between DeepSpeed 0.16.3 and 0.16.4.
+        for version, shifts_logits in (("0.16.3", True), ("0.16.7", False)):
+            scenario = self.imported(SFT, "--versions", f"deepspeed=={version}")
+            self.assertEqual("shifted_logits" in scenario["stack"], shifts_logits, version)
+
     def test_each_release_of_trl_has_its_defaults(self) -> None:
         mixed = SFT.replace("dtype: bfloat16\n", "")
         for version, expected in {"0.18.2": ("fp32", "none", "plain"), "0.19.0": ("bf16", "none", "plain"),
