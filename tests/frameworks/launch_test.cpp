@@ -446,6 +446,28 @@ TEST(Launch, TheTrainerShardsAsTheStackSays) {
                {"fsdp", "offload_param"});
 }
 
+TEST(Launch, TheTrainerFollowsOrNamesTheSwitchesOfTheStack) {
+  ExportCase example{"qwen3-30b-a3b", R"("dp": 64, "recompute": "full")",
+                     R"("adapters": {"rank": 8, "targets": ["q_proj"], "on_experts": false},
+                        "base_weights": "nf4", "lengths": {"mean": 300, "sd": 100},
+                        "batching": "packed")"};
+  const std::vector<std::string> parts = {
+      R"("use_reentrant": true)", R"("attn_implementation": "sdpa")",
+      R"(["experts_implementation"] = "eager")", "compute_dtype=torch.float32",
+      "set stack.checkpoints_submodules=false"};
+  expect_parts(launch_script(example.under("transformers")), {}, parts);
+  example.switches = R"("checkpoint_early_stop": false, "dense_document_mask": true,
+      "grouped_gemm": false, "fp32_dequantization": true, "checkpoints_submodules": true)";
+  expect_parts(launch_script(example.under("transformers")), parts);
+}
+
+// DeepSpeed's own AdamW does not page, and the Trainer ignores `optim` if the config names one.
+TEST(Launch, APagedOptimizerReplacesThatOfDeepspeed) {
+  const ExportCase example{"llama3-8b", R"("dp": 64, "zero_stage": 2)",
+                           R"("paged_optimizer": true)", R"("sharding": "deepspeed")"};
+  expect_parts(launch_script(example.under("transformers")), {"paged_adamw_32bit"}, {"AdamW"});
+}
+
 TEST(Launch, NamesWhatCannotBeLaunched) {
   const auto error_of = [](const Scenario& scenario) -> std::string {
     try {
@@ -458,6 +480,9 @@ TEST(Launch, NamesWhatCannotBeLaunched) {
   const ExportCase example{"llama3-8b", R"("dp": 64)"};
   expect_parts(error_of(example.under("deepspeed")), {"names no framework", "megatron-core"});
   Scenario scenario = example.under("megatron-core");
+  scenario.topology.ranks_per_gpu = 2;
+  expect_parts(error_of(scenario), {"topology.ranks_per_gpu = 2"});
+  EXPECT_FALSE(has_launch_script(scenario));
   scenario.plan.servers.count = 2;
   scenario.training.optimizer = "lamb";
   expect_parts(error_of(scenario), {"plan.servers: ", "training.optimizer = \"lamb\": "});

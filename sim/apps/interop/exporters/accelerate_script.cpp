@@ -20,8 +20,10 @@ namespace stepcast {
 namespace {
 
 bool leaves_optimizer_to_trainer(const Scenario& scenario) {
+  const bool deepspeed_lacks_it =
+      scenario.traits.foreach_optimizer || scenario.training.formats.paged_optimizer;
   return scenario.traits.fsdp2 ||
-         (scenario.traits.foreach_optimizer && scenario.plan.replicas.offload == Offload::kNone);
+         (deepspeed_lacks_it && scenario.plan.replicas.offload == Offload::kNone);
 }
 
 /// Returns whether the model is compiled. Only without Liger do fused norms imply that.
@@ -223,6 +225,12 @@ std::string trainer_arguments(const Scenario& scenario, const LaunchOptions& opt
   json.member("per_device_train_batch_size", plan.micro_batch_size);
   json.member("gradient_accumulation_steps", microbatches(plan, training));
   json.member("gradient_checkpointing", plan.recompute == Recompute::kFull);
+  if (plan.recompute == Recompute::kFull && !scenario.traits.checkpoint_early_stop) {
+    json.key("gradient_checkpointing_kwargs");
+    json.begin_object(JsonWriter::Layout::kOneLine);
+    json.member("use_reentrant", true);
+    json.end_object();
+  }
   // Enable mixed precision only if there are master weights. Otherwise the model itself is stored
   // in bf16 and needs no casts.
   if (training.formats.master_weights && training.precision != Dtype::kFp32)
@@ -251,27 +259,41 @@ std::string trainer_config(const Scenario& scenario, const LaunchOptions& option
   return vision_language_config(scenario, transformers_config(text, ""));
 }
 
+/// Returns a remark for each switch of the stack that describes other code than the program's.
+std::vector<std::string> remarks_on_switches(const Scenario& scenario) {
+  const Traits& traits = scenario.traits;
+  const std::pair<bool, std::string> switches[] = {
+      {traits.checkpoints_submodules && scenario.plan.recompute == Recompute::kFull,
+       "checkpoints_submodules"},
+      {traits.dpo_casts_logits && is_dpo(scenario.training), "dpo_casts_logits"},
+      {traits.in_place_loss, "in_place_loss"},
+      {traits.shifted_logits, "shifted_logits"}};
+  std::vector<std::string> lines;
+  for (const auto& [applies, name] : switches)
+    if (applies)
+      lines.push_back("This script lacks a switch of the stack. To predict that, set stack." +
+                      name + "=false.");
+  return lines;
+}
+
 /// Checks that importing the exported DeepSpeed config reproduces `scenario`. Fields that are not
 /// read from that config are copied from `scenario`, and so are not checked.
-void check_trainer_read_back(const Scenario& scenario) {
+void check_deepspeed_read_back(const Scenario& scenario) {
   FrameworkRun imported;
-  imported.plan = scenario.plan;
   imported.training = scenario.training;
-  if (!scenario.traits.fsdp2) {
-    FlagList settings = read_settings(deepspeed_config(scenario, {}), "deepspeed.json", {});
-    imported.plan =
-        read_deepspeed_run(settings, {.model = "config.json", .seq_len = scenario.training.seq_len})
-            .plan;
-    imported.plan.cp = scenario.plan.cp;
-    imported.plan.cp_exchange = scenario.plan.cp_exchange;
-    imported.plan.recompute = scenario.plan.recompute;
-    imported.plan.replicas.offload_activations = scenario.plan.replicas.offload_activations;
-    imported.plan.rank_order = scenario.plan.rank_order;
-    if (scenario.traits.max_live_parameters == 0)
-      imported.plan.replicas.prefetch = scenario.plan.replicas.prefetch;
-    if (scenario.plan.zero_stage > 1)
-      imported.plan.replicas.bucket_elements = scenario.plan.replicas.bucket_elements;
-  }
+  FlagList settings = read_settings(deepspeed_config(scenario, {}), "deepspeed.json", {});
+  imported.plan =
+      read_deepspeed_run(settings, {.model = "config.json", .seq_len = scenario.training.seq_len})
+          .plan;
+  imported.plan.cp = scenario.plan.cp;
+  imported.plan.cp_exchange = scenario.plan.cp_exchange;
+  imported.plan.recompute = scenario.plan.recompute;
+  imported.plan.replicas.offload_activations = scenario.plan.replicas.offload_activations;
+  imported.plan.rank_order = scenario.plan.rank_order;
+  if (scenario.traits.max_live_parameters == 0)
+    imported.plan.replicas.prefetch = scenario.plan.replicas.prefetch;
+  if (scenario.plan.zero_stage > 1)
+    imported.plan.replicas.bucket_elements = scenario.plan.replicas.bucket_elements;
   imported.model = scenario.model;
   check_read_back(scenario, std::move(imported), kAccelerateVersion);
 }
@@ -307,8 +329,8 @@ void check_trainer_files(const Scenario& scenario, const LaunchOptions& options)
 std::string accelerate_script(const Scenario& scenario, const LaunchOptions& options) {
   raise_if_not_exportable(scenario, check_accelerate(scenario, scenario.plan));
   check_trainer_files(scenario, options);
-  check_trainer_read_back(with_text_model(scenario));
   const bool deepspeed = !scenario.traits.fsdp2;
+  if (deepspeed) check_deepspeed_read_back(with_text_model(scenario));
   TrainingJob job{
       .framework = Framework::kAccelerate,
       .comments = {what_is_trained(options) + " under " + std::string(kAccelerateVersion) +
@@ -327,6 +349,7 @@ std::string accelerate_script(const Scenario& scenario, const LaunchOptions& opt
         job.comments.end(),
         {"This script runs without torch.compile or fused LoRA kernels. To predict that, set",
          "stack.traits.fused_adapters=false. To compile, turn torch_compile on below."});
+  for (std::string& line : remarks_on_switches(scenario)) job.comments.push_back(std::move(line));
   if (!runs_on_cpus(scenario)) job.environment = {"PYTORCH_ALLOC_CONF=expandable_segments:True"};
   // Clipping offloaded gradients needs Gloo beside NCCL, which Accelerate adds only for this pair.
   if (!deepspeed && scenario.plan.replicas.offload == Offload::kWeights && !runs_on_cpus(scenario))

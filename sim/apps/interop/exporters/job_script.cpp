@@ -65,6 +65,7 @@ std::vector<std::string> lines_to_set(const TrainingJob& job) {
 
 std::string job_heading(const Scenario& scenario, const TrainingJob& job, const JobHosts& hosts,
                         Launcher launcher) {
+  require_one_rank_per_gpu(scenario);
   std::vector<std::string> lines = job.comments;
   if (launcher == Launcher::kSlurm)
     lines.emplace_back("Submit it with sbatch from a folder that all nodes share.");
@@ -181,6 +182,16 @@ std::string sbatch_options(const Scenario& scenario, Seconds run_time, bool resu
             " trays in each rack, but --segment must divide the nodes.\n"
             "# Slurm may spread the job over more racks, so choose the trays with --nodelist.\n";
   return text;
+}
+
+void require_one_rank_per_gpu(const Scenario& scenario) {
+  if (scenario.topology.ranks_per_gpu == 1 || runs_on_cpus(scenario)) return;
+  throw Error(ErrorKind::kUnsupported,
+              {{.file = scenario.file,
+                .path = "topology.ranks_per_gpu",
+                .message = "= " + std::to_string(scenario.topology.ranks_per_gpu) +
+                           " is not exported, because each rank of the job takes a GPU; use 1",
+                .unsupported = true}});
 }
 
 std::int64_t exported_steps(const Scenario& scenario, const LaunchOptions& options) {

@@ -99,7 +99,8 @@ std::string bitsandbytes_config(const Scenario& scenario) {
   return "transformers.BitsAndBytesConfig(\n    load_in_4bit=True, bnb_4bit_quant_type=\"nf4\", "
          "bnb_4bit_use_double_quant=" +
          std::string(weights == BaseWeights::kNf4Double ? "True" : "False") +
-         ",\n    bnb_4bit_compute_dtype=" + dtype +
+         ",\n    bnb_4bit_compute_dtype=" +
+         (scenario.traits.fp32_dequantization ? "torch.float32" : dtype) +
          (scenario.plan.zero_stage == 3 ? ", bnb_4bit_quant_storage=" + dtype : "") + ")";
 }
 
@@ -186,6 +187,8 @@ std::string program_new_model(const Scenario& scenario, const LaunchOptions& opt
       "\n\ndef new_model(dtype: torch.dtype) -> transformers.PreTrainedModel:\n"
       "    options = {\"attn_implementation\": \"" +
       trainer_attention(scenario) + "\", \"dtype\": dtype}\n";
+  if (text_model_of(scenario.model).experts.are_used() && !scenario.stack.grouped_gemm)
+    text += "    options[\"experts_implementation\"] = \"eager\"\n";
   const bool quantizes = is_quantized(scenario.training);
   if (loads_once) return text + "    return load_once(options)\n\n\n";
   if (!quantizes && !has_checkpoint) return text + "    return " + random + "(options)\n\n\n";
@@ -357,6 +360,7 @@ std::string trainer_attention(const Scenario& scenario) {
       (embeds_images(scenario.model) && model.post_norms) || model.indexer.is_used() ||
       std::ranges::any_of(model.layer_runs, [](const LayerRun& run) { return run.chunk > 0; });
   if (needs_mask || runs_on_cpus(scenario)) return "sdpa";
+  if (scenario.traits.dense_document_mask && scenario.plan.cp == 1) return "sdpa";
   // PyTorch's context parallelism replaces SDPA, and no other attention.
   if (scenario.plan.cp > 1 && scenario.traits.fsdp2) return "sdpa";
   if (scenario.stack.attention_implementation == "FA3") return "flash_attention_3";
