@@ -461,6 +461,20 @@ TEST(Launch, TheTrainerFollowsOrNamesTheSwitchesOfTheStack) {
   expect_parts(launch_script(example.under("transformers")), parts);
 }
 
+TEST(Launch, AScriptNamesTheSwitchesThatItsFrameworkLacks) {
+  const auto heading = [](const char* stack, const char* plan, const char* switches) {
+    return launch_script(ExportCase{"qwen3-30b-a3b", plan, "", switches}.under(stack));
+  };
+  const char* const titan_plan =
+      R"("dp": 64, "zero_stage": 3, "ep": 8, "recompute": "by_operator")";
+  expect_parts(heading("torchtitan", titan_plan, R"("compile_layers": true)"),
+               {"set stack.compile_layers=false", "set stack.recompute_all_to_all=true"});
+  expect_parts(heading("torchtitan", titan_plan, R"("recompute_all_to_all": true)"), {},
+               {"lacks a switch"});
+  expect_parts(heading("megatron-core", R"("dp": 64, "ep": 8)", R"("gradients": "both")"),
+               {"set stack.gradients=fp32"});
+}
+
 // DeepSpeed's own AdamW does not page, and the Trainer ignores `optim` if the config names one.
 TEST(Launch, APagedOptimizerReplacesThatOfDeepspeed) {
   const ExportCase example{"llama3-8b", R"("dp": 64, "zero_stage": 2)",

@@ -259,23 +259,6 @@ std::string trainer_config(const Scenario& scenario, const LaunchOptions& option
   return vision_language_config(scenario, transformers_config(text, ""));
 }
 
-/// Returns a remark for each switch of the stack that describes other code than the program's.
-std::vector<std::string> remarks_on_switches(const Scenario& scenario) {
-  const Traits& traits = scenario.traits;
-  const std::pair<bool, std::string> switches[] = {
-      {traits.checkpoints_submodules && scenario.plan.recompute == Recompute::kFull,
-       "checkpoints_submodules"},
-      {traits.dpo_casts_logits && is_dpo(scenario.training), "dpo_casts_logits"},
-      {traits.in_place_loss, "in_place_loss"},
-      {traits.shifted_logits, "shifted_logits"}};
-  std::vector<std::string> lines;
-  for (const auto& [applies, name] : switches)
-    if (applies)
-      lines.push_back("This script lacks a switch of the stack. To predict that, set stack." +
-                      name + "=false.");
-  return lines;
-}
-
 /// Checks that importing the exported DeepSpeed config reproduces `scenario`. Fields that are not
 /// read from that config are copied from `scenario`, and so are not checked.
 void check_deepspeed_read_back(const Scenario& scenario) {
@@ -349,7 +332,13 @@ std::string accelerate_script(const Scenario& scenario, const LaunchOptions& opt
         job.comments.end(),
         {"This script runs without torch.compile or fused LoRA kernels. To predict that, set",
          "stack.traits.fused_adapters=false. To compile, turn torch_compile on below."});
-  for (std::string& line : remarks_on_switches(scenario)) job.comments.push_back(std::move(line));
+  const Traits& traits = scenario.traits;
+  if (traits.checkpoints_submodules && scenario.plan.recompute == Recompute::kFull)
+    job.lacks_switch("checkpoints_submodules=false");
+  if (traits.dpo_casts_logits && is_dpo(scenario.training))
+    job.lacks_switch("dpo_casts_logits=false");
+  if (traits.in_place_loss) job.lacks_switch("in_place_loss=false");
+  if (traits.shifted_logits) job.lacks_switch("shifted_logits=false");
   if (!runs_on_cpus(scenario)) job.environment = {"PYTORCH_ALLOC_CONF=expandable_segments:True"};
   // Clipping offloaded gradients needs Gloo beside NCCL, which Accelerate adds only for this pair.
   if (!deepspeed && scenario.plan.replicas.offload == Offload::kWeights && !runs_on_cpus(scenario))

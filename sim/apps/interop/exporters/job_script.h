@@ -77,6 +77,14 @@ struct TrainingJob {
   std::vector<std::string> to_set = {};
   bool uses_main_branch = false;  ///< The job is written for torchtitan's main branch.
   bool resumes = true;            ///< A job on a data set continues from its last checkpoint.
+
+  /// Says in the header comment that the framework behaves as the stack's `setting` describes,
+  /// whereas the prediction assumes otherwise.
+  void lacks_switch(const std::string& setting) {
+    comments.push_back(
+        "The framework lacks a switch of the stack. To predict this job, set stack." + setting +
+        ".");
+  }
 };
 
 /// Returns the number of GPUs that the exported job uses on each host, indexed by node rank.

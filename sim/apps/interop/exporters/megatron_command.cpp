@@ -268,6 +268,7 @@ std::string megatron_command(const Scenario& scenario, const LaunchOptions& opti
   if (megatron_ignores_tp_overlap(scenario, scenario.plan))
     job.comments.emplace_back(
         "Latent attention turns --tp-comm-overlap off, so the job may be slower than predicted.");
+  if (scenario.traits.fp32_accumulation_copy) job.lacks_switch("gradients=fp32");
   add_megatron_run(scenario, options, job);
   add_megatron_layer_spec(model, job);
   return job_script(scenario, job, options);

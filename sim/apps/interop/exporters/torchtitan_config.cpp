@@ -76,6 +76,16 @@ TrainingJob titan_job(const Scenario& scenario, TitanVersion version,
   if (std::string origin = rope_origin_text(read_model_constants(options.model_config));
       !origin.empty() && !options.checkpoint.empty() && !job.uses_main_branch)
     job.comments.push_back(std::move(origin));
+  const Traits& traits = scenario.traits;
+  if (scenario.model.experts.are_used() && traits.fused_norm && !traits.moe_graph_breaks &&
+      !job.uses_main_branch)
+    job.lacks_switch("compile_layers=false");
+  if (scenario.plan.recompute == Recompute::kByOperator && scenario.plan.experts.ranks > 1) {
+    const auto model = find_titan_model(scenario.model, version);
+    const bool repeats = !job.uses_main_branch && model && model->name == "qwen3";
+    if (traits.recompute_all_to_all != repeats)
+      job.lacks_switch(repeats ? "recompute_all_to_all=true" : "recompute_all_to_all=false");
+  }
   return job;
 }
 
