@@ -16,8 +16,7 @@ using enum Family::Trait;
 // "ffn" to the config.json keys.
 constexpr Family kFamilies[] = {
     {"llama", 0, "ffn=11008"},
-    {"mistral", kWindow, "kv_heads=8 ffn=14336 sliding_window=4096"},
-    {"ministral", kWindow, "kv_heads=8 ffn=14336 sliding_window=4096"},
+    {"mistral ministral", kWindow, "kv_heads=8 ffn=14336 sliding_window=4096"},
     {"ministral3", kWindow, "layers=34 kv_heads=8 head_dim=128 ffn=14336 vocab=131072"},
     {"mixtral", kExperts | kWindow, "kv_heads=8 ffn=14336 experts=8 top_k=2"},
     {"mistral4", kLatentAttention | kExperts,
