@@ -136,7 +136,6 @@ class TowerComposer {
     json_.member("from", "language");
     json_.member("tied_embeddings", model_.tied_embeddings);
     json_.member("final_norm", false);
-    if (model_.logit_softcapping) json_.member("logit_softcapping", true);
     json_.end_object();
   }
 

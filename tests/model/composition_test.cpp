@@ -311,5 +311,21 @@ TEST(Composition, AFrozenBackboneMayEndInARelu) {
   EXPECT_FALSE(pieces.back().frozen);
 }
 
+// Soft-capping has no executable kernel, so it shows in Composition::timing_only.
+TEST(ComposedHead, TakesTheSoftCappingOfItsTransformer) {
+  const auto caps = [](const std::string& transformer, const std::string& head) {
+    const Model model =
+        read(R"({"name": "m", "parts": {
+        "e": {"kind": "embedding", "vocab_size": 256, "hidden_size": 64},
+        "t": {"kind": "transformer", "from": "e", "num_layers": 2, "hidden_size": 64,
+              "num_heads": 4)" +
+             transformer + R"(}, "h": {"kind": "lm_head", "from": "t")" + head + "}}}");
+    return model.composition->timing_only.starts_with("logit soft-capping");
+  };
+  EXPECT_FALSE(caps("", ""));
+  EXPECT_TRUE(caps(R"(, "logit_softcapping": true)", ""));
+  EXPECT_FALSE(caps(R"(, "logit_softcapping": true)", R"(, "logit_softcapping": false)"));
+}
+
 }  // namespace
 }  // namespace stepcast

@@ -13,7 +13,8 @@ PartBuild read_lm_head(Fields& fields, Problems&) {
   model.norm_bias = model.norm == Norm::kLayerNorm;
   model.final_norm = fields.boolean("final_norm", true);
   model.logit_softcapping = fields.boolean("logit_softcapping", false);
-  return [model](GraphBuilder& graph, const std::vector<Flow>& inputs) -> std::vector<Flow> {
+  const bool inherits_cap = !fields.has("logit_softcapping");
+  return [=](GraphBuilder& graph, const std::vector<Flow>& inputs) -> std::vector<Flow> {
     const Flow flow = only_input(graph, inputs);
     const std::int64_t words = graph.notes().words;
     Model own = model;
@@ -23,6 +24,8 @@ PartBuild read_lm_head(Fields& fields, Problems&) {
                   "needs an earlier embedding with the same vocabulary size, but there is none; "
                   "give vocab_size, and \"tied_embeddings\": false");
     own.hidden_size = flow.features;
+    if (inherits_cap && !graph.notes().layers.empty())
+      own.logit_softcapping = graph.notes().layers.back().model.logit_softcapping;
     LocalShape shape = graph.shape();
     shape.seq_len = flow.positions();
     if (shape.padded_vocab == 0 || own.vocab_size != words)
