@@ -399,6 +399,8 @@ TEST(HuggingFaceConfig, TheWrapperDecidesWhetherEmbeddingsAreTied) {
   EXPECT_FALSE(is_tied("qwen3_vl_moe"));
   EXPECT_FALSE(is_tied("gemma3"));
   EXPECT_TRUE(is_tied("llava"));
+  EXPECT_FALSE(read(R"({"model_type": "llama4", "tie_word_embeddings": true, "text_config": {}})")
+                   .tied_embeddings);
 }
 
 // Ministral 8B has a window of max_position_embeddings, and is used with longer sequences.
@@ -420,6 +422,36 @@ TEST(HuggingFaceConfig, TakesTheMtpLayersThatItsWarningAsksFor) {
 TEST(HuggingFaceConfig, WarnsOfAFlagThatAnotherSpellingOverrides) {
   EXPECT_EQ(read(small("llama", R"(, "attention_bias": false, "qkv_bias": true)")).warnings.size(),
             1U);
+}
+
+// Transformers 5.17 saves only the sizes that differ from the model's. The counts are its own.
+TEST(HuggingFaceConfig, Gemma4sLayersHaveTheModelsSizesUnlessOverridden) {
+  const auto count = [](const std::string& overrides) {
+    return parameters(R"({"model_type": "gemma4_text", "num_hidden_layers": 2, "hidden_size": 2304,
+        "hidden_size_per_layer_input": 0, "per_layer_config": )" +
+                      overrides + "}");
+  };
+  EXPECT_EQ(count("{}"), 759715072);
+  EXPECT_EQ(count(R"({"1": {"num_key_value_heads": 2}}, "attention_k_eq_v": true)"), 756176128);
+}
+
+TEST(HuggingFaceConfig, WarnsOfTheHeadOfABertDecoder) {
+  const std::string decoder =
+      R"(, "max_position_embeddings": 8, "is_decoder": true, "architectures": ["BertLMHeadModel"])";
+  EXPECT_EQ(read(small("bert", decoder)).warnings.at(0).path, "architectures");
+}
+
+TEST(HuggingFaceConfig, WarnsOfLayersThatACheckpointLeavesUnquantized) {
+  const auto warnings = [](const std::string& settings) {
+    return read(small("llama", R"(, "quantization_config": {)" + settings + "}")).warnings.size();
+  };
+  const std::string bnb = R"("load_in_4bit": true, "llm_int8_skip_modules": )";
+  EXPECT_EQ(warnings(bnb + R"(["lm_head", "model.layers.1.mlp"])"), 1U);
+  EXPECT_EQ(warnings(bnb + R"(["lm_head"])"), 0U);
+  EXPECT_EQ(warnings(bnb + "null"), 0U);
+  EXPECT_EQ(warnings(R"("quant_method": "awq", "bits": 4, "modules_to_not_convert": ["visual"])"),
+            1U);
+  EXPECT_EQ(warnings(R"("quant_method": "fp8", "modules_to_not_convert": ["visual"])"), 0U);
 }
 
 TEST(HuggingFaceConfig, FindsTheQuantizationOfANestedTextModel) {

@@ -8,6 +8,7 @@
 #include "sim/base/words.h"
 #include "sim/model/huggingface/hybrids.h"
 #include "sim/model/huggingface/layers.h"
+#include "sim/model/huggingface/quantization.h"
 #include "sim/model/huggingface/vision.h"
 #include "sim/model/model_fields.h"
 
@@ -134,6 +135,11 @@ void read_bert(HuggingFaceConfig& config, Model& model) {
   model.token_types = config.size("type_vocab_size", 2);
   model.pooler = model.nsp_head = has_class_ending_in(config, "ForPreTraining");
   model.mlm_head = model.pooler || has_class_ending_in(config, "ForMaskedLM");
+  if (has_class_ending_in(config, "LMHeadModel"))
+    model.warnings.push_back({.path = "architectures",
+                              .message = "names a decoder, which is simulated without the dense "
+                                         "layer, the norm and the bias of its head",
+                              .code = "model_key_not_modeled"});
 }
 
 void read_family(HuggingFaceConfig& config, const Family& family, const std::string& type,
@@ -327,7 +333,8 @@ Model read_huggingface_model(const JsonValue& whole, Fields& fields, Problems& p
          .message = "names a classifier, but the model is simulated with logits over its "
                     "vocabulary, which take more time and memory",
          .code = "model_key_not_modeled"});
-  if (is_nested && top.value("tie_word_embeddings"))
+  // Llama 4 contains a complete causal language model, which follows only its own flag.
+  if (is_nested && top.value("tie_word_embeddings") && top.text("model_type") != "llama4")
     model.tied_embeddings = outer.boolean("tie_word_embeddings") ||
                             (model.tied_embeddings && fields.has("tie_word_embeddings") &&
                              !is_listed(top.text("model_type"), kTiedByTopLevel));
@@ -338,6 +345,7 @@ Model read_huggingface_model(const JsonValue& whole, Fields& fields, Problems& p
   if (is_nested) name_further_models(outer, fields.value().path(), model);
   if (is_nested) name_misplaced_sizes(whole, fields.value(), model);
   read_huggingface_towers(outer, problems, model);
+  name_unquantized_modules(whole, model.warnings);
   return model;
 }
 

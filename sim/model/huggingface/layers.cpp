@@ -237,15 +237,17 @@ class LayerReader {
     std::int64_t kv_heads = keys_as_values
                                 ? config_.size("num_global_key_value_heads", model_.num_kv_heads)
                                 : model_.num_kv_heads;
-    // Read only the first entry of per_layer_config. Transformers writes the same head size and
-    // number of KV heads for every full-attention layer.
-    if (overrides && !overrides->keys().empty()) {
-      const JsonValue sizes = *overrides->member(overrides->keys().front());
-      const auto take = [&](const char* key, std::int64_t& size) {
-        if (const auto given = sizes.member(key)) size = given->as_integer().value_or(0);
+    // per_layer_config replaces both keys, and omits the sizes that equal the model's. Read only
+    // its first entry, because Transformers writes the same one for every full-attention layer.
+    if (overrides) {
+      const std::vector<std::string> listed = overrides->keys();
+      const auto size = [&](const char* key, std::int64_t otherwise) {
+        const auto given =
+            listed.empty() ? std::nullopt : overrides->member(listed[0])->member(key);
+        return given ? given->as_integer().value_or(0) : otherwise;
       };
-      take("head_dim", head_dim);
-      take("num_key_value_heads", kv_heads);
+      head_dim = size("head_dim", model_.head_dim);
+      kv_heads = size("num_key_value_heads", model_.num_kv_heads);
     }
     if (head_dim < 1 || kv_heads < 1 || model_.num_heads % kv_heads != 0)
       return config_.reject(overrides ? "per_layer_config" : "num_global_key_value_heads",

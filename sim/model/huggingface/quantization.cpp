@@ -1,5 +1,6 @@
 #include "sim/model/huggingface/quantization.h"
 
+#include "sim/base/plain_text.h"
 #include "sim/base/words.h"
 #include "sim/model/huggingface/huggingface.h"
 
@@ -56,6 +57,23 @@ std::optional<QuantizedCheckpoint> quantized_checkpoint(const JsonValue& model_f
   return {{config,
            (bits > 0 ? std::to_string(bits) + "-bit " : "") + (method.empty() ? "unnamed" : method),
            is_int4 ? "gptq_int4" : ""}};
+}
+
+void name_unquantized_modules(const JsonValue& model_file, std::vector<Problem>& warnings) {
+  // These modules are never simulated as quantized, or are small projectors.
+  constexpr std::string_view kHarmless =
+      "*lm_head *embed_tokens *gate *router *merger *projector *modality_projection";
+  const auto checkpoint = quantized_checkpoint(model_file);
+  for (const char* const key : {"llm_int8_skip_modules", "modules_to_not_convert"}) {
+    const auto list = checkpoint ? checkpoint->config.member(key) : std::nullopt;
+    if (list && !std::ranges::all_of(list->elements(), [&](const JsonValue& name) {
+          return is_listed(name.as_string().value_or(""), kHarmless);
+        }))
+      warnings.push_back({.path = list->path(),
+                          .message = "keeps modules in 16 bits, but they are simulated as "
+                                     "quantized, so their weights take more memory than predicted",
+                          .code = "model_key_not_modeled"});
+  }
 }
 
 }  // namespace stepcast

@@ -4,6 +4,7 @@
 
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "sim/base/json_document.h"
 
@@ -22,5 +23,8 @@ struct QuantizedCheckpoint {
 /// is not quantized. Also returns nullopt for FP8 and MXFP4 checkpoints, because frameworks convert
 /// them to 16 bits for training.
 std::optional<QuantizedCheckpoint> quantized_checkpoint(const JsonValue& model_file);
+
+/// Adds a warning if a quantized checkpoint keeps layers in 16 bits, which is not modeled.
+void name_unquantized_modules(const JsonValue& model_file, std::vector<Problem>& warnings);
 
 }  // namespace stepcast
