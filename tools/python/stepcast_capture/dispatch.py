@@ -232,7 +232,7 @@ class FakeGpu(Recorder):
             return False
         owners = first._use_count(), torch._C._storage_Use_Count(first.untyped_storage()._cdata)
         return owners == COUNTS_OF_ONE_OWNER and (first.shape, first.dtype) == (second.shape, second.dtype) and \
-            torch._prims_common.is_non_overlapping_and_dense(first) and _is_called_by_autograd()
+            first.nbytes == first.untyped_storage().nbytes() and _is_called_by_autograd()
 
     def _result_of(self, func: Any, args: Arguments, kwargs: Keywords, inputs: list[Tensor]) -> Any:
         if self._accumulates_in_place(func, inputs):
