@@ -240,7 +240,8 @@ STEPCAST_WRAP(int, shm_unlink, (const char* name)) {
 STEPCAST_WRAP(sem_t*, sem_open, (const char* name, int flags, ...)) {
   va_list others;
   va_start(others, flags);
-  const mode_t mode = mode_in(flags & O_CREAT, others);
+  // On AArch64, mode_in() would get a copy of `others`, and not advance it.
+  const mode_t mode = (flags & O_CREAT) != 0 ? va_arg(others, mode_t) : 0;
   const unsigned value = (flags & O_CREAT) != 0 ? va_arg(others, unsigned) : 0;
   va_end(others);
   sem_t* const own = STEPCAST_NEXT(sem_open)(own_semaphore(name).text(), flags, mode, value);
