@@ -66,6 +66,8 @@ class FirstOptimizer:
         """Call this for each update that follows a backward pass."""
         if id(optimizer) not in self._seen:
             self._seen.add(id(optimizer))
+            if isinstance(optimizer, torch.optim.Optimizer):  # A later optimizer may get the same id().
+                weakref.finalize(optimizer, self._seen.discard, id(optimizer))
             weights = set(map(id, held_by(optimizer)))
             if weights == self._weights or not self._id:
                 self._id, self._weights = id(optimizer), weights
