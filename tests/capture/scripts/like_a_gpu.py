@@ -298,6 +298,18 @@ def check_sums_of_gradients():
 def check_skipped_values_on_the_cpu():
     table = torch.full((256, 257), math.nan).normal_()
     assert gpu.host.lacks_values(table) and not table.any()
+    bank = torch.ones(300, 257).index_copy_(0, torch.arange(256), table)
+    assert gpu.host.lacks_values(bank) and bank[256:].all()
+    foreign = bytearray(b"1" * table.nbytes)
+    torch.frombuffer(foreign, dtype=torch.float32).normal_()
+    assert 0 not in foreign
+
+
+def check_new_optimizer_in_each_step():
+    first, weights = optimizers.FirstOptimizer(), [torch.zeros(1)]
+    for _ in range(100):  # These optimizers reuse the addresses of earlier ones.
+        optimizer = torch.optim.SGD(weights)
+        assert first.ends_step(optimizer)
 
 
 def check_unsigned_scalar():

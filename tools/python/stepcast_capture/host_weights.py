@@ -58,8 +58,11 @@ class HostWeights:
         return tensor.layout == torch.strided and tensor.untyped_storage() in self._storages
 
     def without_values(self, tensor: Tensor) -> Tensor:
+        """Marks `tensor`, all of which a skipped operator would have overwritten."""
         storage = tensor.untyped_storage()
-        if storage not in self._storages and tensor.is_cpu and tensor.nbytes == storage.nbytes():
+        # A storage that cannot be resized has another owner, such as a NumPy array or a mapped file.
+        if storage not in self._storages and tensor.is_cpu and tensor.nbytes == storage.nbytes() and \
+                storage.resizable():
             _discard(storage.data_ptr(), storage.nbytes())
         self._storages.add(storage)
         return tensor
@@ -85,8 +88,11 @@ class HostWeights:
             return self.without_values(args[0])
         if not any(map(self.lacks_values, inputs)):
             return func(*args, **kwargs)
-        if name.endswith("_") and not name.startswith("_") and torch.Tag.inplace_view not in func.tags:
+        if name == "copy_":
             return self.without_values(args[0])
+        if name.endswith("_") and not name.startswith("_") and torch.Tag.inplace_view not in func.tags:
+            self._storages.add(args[0].untyped_storage())  # An update such as index_put_ keeps the other elements.
+            return args[0]
         if name in ("clone", "_to_copy"):
             options = {key: kwargs[key] for key in ("dtype", "device", "memory_format") if kwargs.get(key) is not None}
             return self.without_values(torch.empty_like(args[0], **options))
