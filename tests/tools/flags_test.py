@@ -172,6 +172,7 @@ class FlagPairs(unittest.TestCase):
 
     def test_a_design_keeps_the_kind_of_network(self) -> None:
         self.assertIn("Choose InfiniBand", self.printed(f"{self.SEARCH} --design-network --network infiniband"))
+        self.printed(f"{self.SEARCH} --design-network --network efa")  # only the baseline
 
     def test_an_rl_search_rejects_a_microbatch_by_any_name(self) -> None:
         self.assertIn("--mbs", self.printed("search rl.json --lora --batch-size 2", exit_code=2))

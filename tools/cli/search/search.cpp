@@ -2,6 +2,7 @@
 #include <memory>
 
 #include "sim/apps/choose/study/study.h"
+#include "sim/topology/network_kinds.h"
 #include "tools/cli/commands.h"
 #include "tools/cli/common/heap.h"
 #include "tools/cli/common/modes.h"
@@ -139,7 +140,10 @@ void reconcile_flags(SearchArguments& arguments, const Options& options, const L
   if (!arguments.networks.empty()) {
     warn_of_flags("--network", "a comparison of --networks", options);
     job.take_flag("--network");
-  } else if (arguments.designs_network && !job.cluster().network.empty()) {
+  } else if (const NetworkKind* const kind = find_network_kind(job.cluster().network);
+             arguments.designs_network && kind != nullptr &&
+             has_catalog_switches(std::string(kind->profile))) {
+    // EFA and TCP cannot be designed. They only replace the topology's own fabric, the baseline.
     arguments.networks = {job.cluster().network};
   }
   // Beside other clusters, --topology only says where a run was measured or what --nodes counts.
