@@ -167,12 +167,16 @@ double RegimePoint::layer_distance_to(const RegimePoint& other) const {
 
 bool is_same_measured_run(const Observation& one, const Observation& other) {
   const auto job_of = [](const Regime& r) {
-    return std::tie(r.model, r.framework, r.gpu, r.cluster, r.gpus, r.micro_batch_size, r.tp, r.pp,
-                    r.cp, r.ep, r.zero_stage);
+    return std::tie(r.framework, r.gpu, r.cluster, r.gpus, r.micro_batch_size, r.tp, r.pp, r.cp,
+                    r.ep, r.zero_stage);
   };
   // Compare with a tolerance, because stored values are rounded.
   const auto agree = [](double a, double b) { return std::abs(a - b) <= 1e-9 * a; };
-  return job_of(one.regime) == job_of(other.regime) &&
+  // A model's name can change, as that of an unnamed config.json does. A size of 1 is unknown.
+  const bool is_same_model =
+      one.regime.model == other.regime.model ||
+      (one.regime.parameters > 1 && agree(one.regime.parameters, other.regime.parameters));
+  return is_same_model && job_of(one.regime) == job_of(other.regime) &&
          agree(one.regime.seq_len, other.regime.seq_len) &&
          agree(one.tokens_per_gpu_s, other.tokens_per_gpu_s) &&
          (one.time_ratio > 0 || agree(one.memory_ratio, other.memory_ratio));

@@ -132,6 +132,26 @@ class OwnTimes(Case):
         self.assertNotIn("other_profile", self.codes("saved.json " + DEVICE))
         self.assertIn("other_profile", self.codes("saved.json --set rl.observations.0.inputs=null " + DEVICE))
 
+    def test_the_runs_of_an_unnamed_config_are_found_by_its_size(self) -> None:
+        config = {"model_type": "llama", "hidden_size": 512, "num_hidden_layers": 2, "num_attention_heads": 8,
+                  "vocab_size": 32000}
+        self.write("config.json", config)
+        self.stepcast("predict --rl --model config.json --topology h100 --gpus 1 --prompts 8 --response-length 100 "
+                      "-o rl.json")
+        self.stepcast(f"predict rl.json --measured {self.time('rl.json')}s -o saved.json")
+        self.assertNotIn("unused_rl_runs", self.codes("saved.json"))
+        self.assertIn("unused_rl_runs", self.codes("saved.json --set model.hidden_size=1024"))
+        # Earlier releases named such a model after the scenario's file.
+        self.assertNotIn("unused_rl_runs", self.codes("saved.json --set rl.observations.0.model=saved"))
+        self.write("job.json", {**JOB, "model": config})
+        typed = f"--measured {self.time('job.json')}s"
+        self.stepcast(f"predict job.json {typed} -o typed.json")
+        stored = (self.folder / "typed.json").read_text()
+        self.assertIn('"model": "llama"', stored)
+        self.write("typed.json", stored.replace('"model": "llama"', '"model": "job"'))
+        self.stepcast(f"predict typed.json {typed} -o again.json")
+        self.assertEqual((self.folder / "again.json").read_text().count('"time_ratio"'), 1)
+
     def test_profile_replaces_only_its_own_output(self) -> None:
         self.write_gpu(1)
         self.write("gemm.csv", "dtype,m,n,k,time_us\nbf16,8192,8192,8192,4000\n")

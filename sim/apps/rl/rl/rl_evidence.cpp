@@ -2,10 +2,12 @@
 
 #include <algorithm>
 #include <cmath>
+#include <filesystem>
 #include <numeric>
 
 #include "sim/apps/rl/rl/rl_work.h"
 #include "sim/base/numerics/portable_math.h"
+#include "sim/model/huggingface/families.h"
 
 namespace stepcast {
 namespace {
@@ -13,9 +15,21 @@ namespace {
 /// The assumed correlation between the errors of two runs with identical settings.
 constexpr double kCorrelationOfRepeats = 0.95;
 
+/// Returns the name that identifies `model` in a stored run. An unnamed config.json is called by
+/// its model_type, which models of all sizes share.
+std::string stored_model_name(const Model& model) {
+  if (family_named(model.name) == nullptr) return model.name;
+  return model.name + ", " + parameters_text(count_parameters(model).total);
+}
+
 bool is_relevant(const RlObservation& run, const RlScenario& scenario) {
-  return run.model == scenario.trainer.model.name &&
-         run.gpu == scenario.trainer.topology.device.name;
+  const Scenario& trainer = scenario.trainer;
+  // Earlier releases stored an unnamed config.json under the name of the scenario's file.
+  const bool has_earlier_name = family_named(trainer.model.name) != nullptr &&
+                                run.model == std::filesystem::path(trainer.file).stem().string();
+  return run.gpu == trainer.topology.device.name &&
+         (has_earlier_name || run.model == trainer.model.name ||
+          run.model == stored_model_name(trainer.model));
 }
 
 struct PhaseCorrection {
@@ -118,8 +132,9 @@ RlObservation observation_of(const RlScenario& scenario, const ByPhase<Seconds>&
       scenario.rl.staleness > 0
           ? 1
           : work / (std::accumulate(times.begin(), times.end(), Seconds(0)) - times[kReward]);
-  RlObservation run{scenario.trainer.model.name, scenario.trainer.topology.device.name,
-                    engine_settings_key(scenario), trainer_settings_key(scenario)};
+  RlObservation run{stored_model_name(scenario.trainer.model),
+                    scenario.trainer.topology.device.name, engine_settings_key(scenario),
+                    trainer_settings_key(scenario)};
   for (const RlPhase phase : kRlPhases)
     if (phase != kReward && simulated[phase] > Seconds(0))
       run.ratios[phase] = std::clamp(spread * (times[phase] / simulated[phase]), 1e-3, 1e3);
