@@ -754,6 +754,7 @@ class LaunchScripts(Importing):
         run = self.script("NPROC_PER_NODE=4 swift sft --model Qwen/Qwen3-0.6B --max_length 1023 "
                           "--sequence_parallel_size 4")
         self.assert_fields(run, {"cp": 4, "seq_len": 1024})
+        self.assertIn("padded to 1024 tokens", run.stderr)
         run = self.script("NPROC_PER_NODE=4 swift sft --model Qwen/Qwen3-0.6B --sequence_parallel_size 4",
                           f"--lengths {self.write('len.json', '[101, 1023]')}")
         self.assert_fields(run, {"cp": 4, "seq_len": 1024})

@@ -270,9 +270,15 @@ void finish_lengths(const std::optional<DataSet>& data, FineTune& tune) {
           : logged_length(tune);
   const double mean = logged ? logged->mean : static_cast<double>(options.mean_length);
   if (training.seq_len == 0) training.seq_len = image_tokens + limit_without_key(data, mean, tune);
-  // The frameworks pad a sequence to fit the ranks, and a plan has two pieces per rank.
-  if (const std::int64_t pieces = 2 * tune.run.plan.cp; pieces > 2)
-    training.seq_len = (training.seq_len + pieces - 1) / pieces * pieces;
+  // A plan has two pieces per rank. ms-swift pads a sequence to fit the ranks, but TRL does not.
+  if (const std::int64_t pieces = 2 * tune.run.plan.cp;
+      pieces > 2 && training.seq_len % pieces != 0) {
+    training.seq_len += pieces - training.seq_len % pieces;
+    tune.assume("padded_length",
+                "the longest sequence is padded to " + std::to_string(training.seq_len) +
+                    " tokens, a multiple of 2 * cp; TRL needs pad_to_multiple_of for that",
+                {{"tokens", std::to_string(training.seq_len)}});
+  }
   if (data) {
     lengths.listed = data->lengths;
     lengths.mean = std::accumulate(lengths.listed.begin(), lengths.listed.end(), 0.0) /
