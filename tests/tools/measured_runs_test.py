@@ -165,6 +165,14 @@ class Checks(Case):
             self.assertIn(f'ran on "{gpu}", but dgx-h100 has H100-SXM-80GB', self.refusal("train.log"))
             self.assertNotIn("measured", self.imported("train.log"))
 
+    def test_other_mentions_of_a_gpu_are_no_mismatch(self) -> None:
+        for line in ("Using GPU [NVIDIA H100]", "GPU 0 NVIDIA H100: 79 GiB", "FP4 requires an NVIDIA B200 GPU",
+                     "FP4 runs on an NVIDIA B200 GPU or newer"):
+            self.write("train.log", titan_log(0.6, messages=(line,)))
+            self.assertIn("measured", self.imported("train.log"), line)
+        self.write("train.log", titan_log(0.6, messages=("FP8 needs Hopper, but the GPU is an NVIDIA A100",)))
+        self.assertIn('ran on "NVIDIA A100"', self.refusal("train.log"))
+
     def test_an_unseen_import_must_be_near_its_simulation(self) -> None:
         self.write("train.log", titan_log(1.3))
         self.assertIn("`stepcast import auto train.log --topology dgx-h100 -o run.json`", self.refusal("train.log"))

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "sim/apps/interop/timings/log_text.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/text_encoding.h"
 #include "sim/topology/chip_name.h"
@@ -15,6 +16,22 @@ bool begins_with_chip(std::string_view name) {
   const std::size_t digits = word.find_first_not_of("ABGHILMPTV");
   return is_listed(word, "GeForce RTX Instinct TITAN Quadro") ||
          ((digits == 1 || digits == 2) && word[digits] >= '1' && word[digits] <= '9');
+}
+
+bool may_be_in_gpu_name(char c) {
+  return is_ascii_letter(c) || is_ascii_digit(c) || c == ' ' || c == '-';
+}
+
+/// Returns whether a line names the GPU that a feature needs, given its text `before` the name and
+/// the `rest`.
+bool states_gpu_requirement(std::string_view before, std::string_view rest) {
+  const auto has = [](std::string_view text, std::string_view words) {
+    return std::ranges::any_of(split_at(lower_case(text), " "),
+                               [&](const std::string& word) { return is_listed(word, words); });
+  };
+  // A device report may follow the requirement, as in "FP8 needs Hopper, but found NVIDIA A100".
+  return has(before.substr(before.find_last_of(",;.") + 1), "require* need* only recommend*") ||
+         has(rest.substr(0, rest.find_first_of(",;.")), "newer* later* higher* above* required*");
 }
 
 /// Returns the first word of `name` that is among `words`, in lower case, or "".
@@ -50,7 +67,8 @@ std::string gpu_named_in(std::string_view line) {
     std::string_view name = line.substr(begin, 48);
     for (const std::string_view end : {" with ", " (", "  ", " On ", " Off "})
       name = name.substr(0, name.find(end));
-    name = name.substr(0, name.find_first_of(".,;|)'\""));
+    name = {name.begin(), std::ranges::find_if_not(name, may_be_in_gpu_name)};
+    if (states_gpu_requirement(line.substr(0, begin), line.substr(begin))) continue;
     // Accept the name only from a short line that looks like a device report. Other lines, such as
     // warnings or printed training samples, may mention a GPU that the run did not use.
     for (const std::string_view sign : {"capacity", "GPU", "gpu", "evice", " On ", " Off "})
