@@ -364,9 +364,12 @@ TEST(ScriptFlags, TheNumberOfNodesIsNeverGuessed) {
 
 TEST(ScriptFlags, AJobStepHasTheNodesThatSrunNames) {
   const std::string step = " bash -c 'torchrun --nnodes $SLURM_NNODES gpt.py --num-layers 2'";
-  for (const char* srun : {"srun -N 2", "srun -l -N2", "srun --nodes=2"})
+  for (const char* srun : {"srun -N 2", "srun -l -N2", "srun --nodes=2", "srun -J python_run -N 2",
+                           "srun --task-prolog first.sh -N 2"})
     expect_result("#SBATCH -N 4\n" + (srun + step), "--nnodes 2 ");
-  expect_result("#SBATCH -N 4\nsrun numactl -N 0" + step, "--nnodes 4 ");
+  for (const char* srun :
+       {"srun numactl -N 0", "srun --exclusive ./bind -N 1", "srun -c8 ./bind -N 1"})
+    expect_result("#SBATCH -N 4\n" + (srun + step), "--nnodes 4 ");
   for (const char* rest : {"--comment='was -N 4 once'\nsrun", "\nsrun --comment 'was -N 4 once'"})
     expect_result("#SBATCH --nodes=\"2\" " + (rest + step), "--nnodes 2 ");
 }

@@ -21,6 +21,21 @@ bool read_slurm_word(std::istream& words, std::string& word) {
   return first != '#' && words >> std::quoted(word, first == '\'' ? '\'' : '"');
 }
 
+/// Returns whether the next word is the value of srun's `option`. An optional value must be
+/// attached to its option, so such options are listed as switches.
+bool srun_takes_next_word(const std::string& option) {
+  constexpr std::string_view kSwitches =
+      "-E -H -I -k -K -l -O -Q -s -u -v -X -Z -- --bcast --compress --contiguous --disable-status "
+      "--exact --exclusive --hold --immediate --kill-on-bad-exit --label --multi-prog --nice "
+      "--no-* --over* --preserve-env --propagate --pty --quiet --quit-on-interrupt --reboot "
+      "--spread-job --test-only --unbuffered --use-min-nodes --verbose --whole --x11 "
+      // The switches of NVIDIA's container plugin, pyxis:
+      "--container-entrypoint --container-mount-home --container-readonly --container-remap-root "
+      "--container-writable";
+  return (option.starts_with("--") ? option.find('=') == std::string::npos : option.size() == 2) &&
+         !is_listed(option, kSwitches);
+}
+
 /// Adds the SLURM_* variables that the sbatch or srun `options` set to `variables`.
 void add_option_variables(std::string options, const std::string& unknown,
                           SlurmVariables& variables) {
@@ -124,15 +139,11 @@ SlurmVariables step_variables(const Fields& words, const SlurmVariables& job,
     const std::string& text = word->text;
     const bool is_option = text.starts_with('-');
     // Stop at the program that srun starts, since the program may have its own options such as -n.
-    // Recognize it by name: if it follows an srun option that takes no value, it could otherwise be
-    // mistaken for that option's value.
-    if (is_listed(base_name(text), "numactl nice mpi* python* *.py *.sh") && !is_option) break;
     if (!is_option && !may_be_value) {
       if (is_known(text)) break;
       are_sizes_known = false;
     }
-    may_be_value = is_option && text.find('=') == std::string::npos &&
-                   !is_listed(text, "-l -u -v --label --unbuffered");
+    may_be_value = is_option && srun_takes_next_word(text);
     // The later words of a value, as in --comment "was -N 4", are not options.
     options += " " + text.substr(0, text.find(' '));
   }
