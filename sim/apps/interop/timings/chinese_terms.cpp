@@ -13,6 +13,8 @@ namespace {
 constexpr std::pair<std::string_view, std::string_view> kChineseTerms[] = {
     {"：", ":"},
     {"，", ", "},
+    {"（", "("},
+    {"）", ")"},
     {"µs", "us"},  // the micro sign
     {"μs", "us"},  // the Greek letter
     {"每秒步数", "steps/s"},
@@ -43,6 +45,8 @@ constexpr std::pair<std::string_view, std::string_view> kChineseTerms[] = {
     {"加载", "load"},
     {"前向", "forward"},
     {"反向", "backward"},
+    {"同步", "sync"},  // This word and the next end with the character for a step.
+    {"异步", "async"},
     {"已用时间", "elapsed"},
     {"已用时", "elapsed"},
     {"时间", "time"},
@@ -57,6 +61,7 @@ constexpr std::pair<std::string_view, std::string_view> kChineseTerms[] = {
     {"秒/步", "s/step"},
     {"毫秒/步", "ms/step"},
     {"步/秒", "steps/s"},
+    {"步每秒", "steps/s"},
     {"微秒", "us"},
     {"毫秒", "ms"},
     {"秒", "s"},
@@ -101,7 +106,7 @@ std::optional<std::string> with_english_terms(std::string_view text) {
       english += ' ';
     english += word;
     copied = at + term->first.size();
-    if (!follows_number && copied < text.size() &&
+    if (!follows_number && word != "(" && copied < text.size() &&
         (is_ascii_digit(text[copied]) || is_ascii_letter(text[copied])))
       english += ' ';
   }

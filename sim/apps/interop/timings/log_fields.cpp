@@ -84,6 +84,19 @@ std::vector<std::string> take_slashed_values(std::string_view& text) {
   return values;
 }
 
+/// Removes the deviation of "2000 ± 100 ms" or "2.0 +/- 5%", so that a unit after it belongs to the
+/// value.
+void skip_deviation(std::string_view& text) {
+  std::string_view rest = text;
+  skip_blanks(rest);
+  if (!take_prefix(rest, "±") && !take_prefix(rest, "+/-") && !take_prefix(rest, "+-")) return;
+  skip_blanks(rest);
+  if (digits_at(rest) == 0) return;
+  take_point_number(rest);
+  take_prefix(rest, "%");
+  text = rest;
+}
+
 bool ends_with_preposition(std::string_view label) {
   return label.ends_with(" for") || label.ends_with(" last") || label.ends_with(" per") ||
          label.ends_with(" over");
@@ -310,6 +323,7 @@ std::optional<LogField> FieldScanner::take_field(std::string_view label, std::st
       text = rest;
     }
   }
+  skip_deviation(text);
   const std::string_view suffix = text;
   // The name follows the unit in "9.5 hours left".
   if (label.empty() && text.starts_with(' ') &&
