@@ -200,6 +200,8 @@ TEST(TraceReading, NamesMatchAsWholeWords) {
       {"sm90_xmma_fprop_implicit_gemm_bf16", kConvolution},
       {"aten::conv2d", kConvolution},
       {"_ZN5flash16flash_fwd_kernelI", kAttention},
+      {"bwd_kernel_dk_dv", kAttention},
+      {"bwd_kernel_dq.kd", kAttention},
       {"cuApplyRMSNorm", kNorm},
       {"cudnn::bn_fw_tr_1C11_kernel_NCHW", kNorm},
       {"ncclDevKernel_AllReduce_Sum_bf16_RING_LL", kCommunication}};

@@ -76,7 +76,9 @@ constexpr NameRule<KernelClass> kKernelRules[] = {
      "layernorm rmsnorm batchnorm* groupnorm cudnnbn bnfw bnbw lnfwd lnbwd gammabeta"},
     // Inductor names a pointwise or reduction kernel also after the operators that it feeds.
     {KernelClass::kOther, "tritonpoi tritonred tritonper"},
-    {KernelClass::kAttention, "flash* fmha* *attn sdpa *attention"},
+    // AOTriton, which runs SDPA on AMD GPUs, has backward kernels such as bwd_kernel_dk_dv.
+    {KernelClass::kAttention,
+     "flash* fmha* *attn sdpa *attention bwdkerneldkdv bwdkerneldq bwdkernelfuse bwdpreprocess"},
     {KernelClass::kConvolution, "implicitgemm"},
     {KernelClass::kGemm, "gemmdgrad gemmwgrad wgradgemm"},
     {KernelClass::kConvolution, "convol* *conv miopen fprop dgrad wgrad winograd igemm"},
