@@ -153,14 +153,32 @@ TEST(ForeignTraces, WarnsIfNoKernelDependsOnTheCollectives) {
   EXPECT_TRUE(read_traces({trace, trace}).warnings.empty()) << "a benchmark of one collective";
 }
 
-TEST(ForeignTraces, TakesProcessGroupsFromPyTorch) {
+/// Returns the bytes of PyTorch's node that defines the group "3" of two `ranks`.
+std::string group_init_node(const std::string& ranks) {
   const auto sized = [](const std::string& bytes) {
     return static_cast<char>(bytes.size()) + bytes;
   };
+  const std::string groups =
+      R"(['[{"pg_name": "3", "ranks": )" + ranks + R"(, "group_size": 2}]'])";
   // Id 99, the name, type 1, and inputs.values.
-  const std::string init =
-      sized("\x08\x63\x12" + sized("## process_group:init ##") + "\x18\x01\x42" +
-            sized("\x0a" + sized(R"(['[{"pg_name": "3", "ranks": [0, 1], "group_size": 2}]'])")));
+  return sized("\x08\x63\x12" + sized("## process_group:init ##") + "\x18\x01\x42" +
+               sized("\x0a" + sized(groups)));
+}
+
+TEST(ForeignTraces, DisjointGroupsMayShareAName) {
+  Trace pair = {collective_node(0, {})};
+  pair[0].pg_name = "3";
+  const ScratchFolder folder;
+  for (std::size_t rank = 0; rank < 4; ++rank)
+    folder.write(chakra_file_name("t", rank),
+                 chakra_bytes(pair) + group_init_node(rank < 2 ? "[0, 1]" : "[2, 3]"));
+  const Job job = read_chakra(folder.path("t"), {}, {}, roofline_of(dgx().topology.device)).job;
+  ASSERT_EQ(job.groups.size(), 2U);
+  EXPECT_EQ(job.groups[1].ranks, (std::vector<Rank>{2, 3}));
+}
+
+TEST(ForeignTraces, TakesProcessGroupsFromPyTorch) {
+  const std::string init = group_init_node("[0, 1]");
   Trace pair = {collective_node(0, {})};
   const double alone = seconds_of({pair, pair});
   pair[0].pg_name = "3";

@@ -65,7 +65,13 @@ void TracedChannels::add_pytorch_groups(const std::string& text) {
     if (with_file.size() < group.ranks.size()) continue;
     // An empty list means all ranks.
     if (group.ranks.empty()) group.ranks = all_ranks_of(job_);
-    groups_.emplace(*name->as_string(), std::move(group));
+    const std::string key(*name->as_string());
+    const std::vector<Rank>& known = groups_.emplace(key, group).first->second.ranks;
+    if (std::ranges::find_first_of(group.ranks, known) != group.ranks.end()) continue;
+    // Earlier releases of PyTorch give one name to all groups of a split_group() call.
+    const std::string own_key = key + '\n' + std::to_string(group.ranks.front());
+    if (groups_.emplace(own_key, group).second)
+      for (const Rank rank : group.ranks) namesakes_[{key, rank}] = own_key;
   }
 }
 
@@ -92,7 +98,10 @@ Channel TracedChannels::free_channel(ChannelKind kind, IsFree is_free) {
 }
 
 const Group& TracedChannels::group(const std::string& name, Rank member) {
-  const auto found = groups_.find(name.empty() ? "0" : name);
+  const auto namesake = namesakes_.find({name, member});
+  const auto found = groups_.find(namesake != namesakes_.end() ? namesake->second
+                                  : name.empty()               ? "0"
+                                                               : name);
   if (found == groups_.end())
     throw Error(ErrorKind::kInput, "has pg_name \"" + name +
                                        "\", whose ranks are not known or do not all have a file; "

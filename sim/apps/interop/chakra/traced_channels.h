@@ -6,6 +6,7 @@
 #include <map>
 #include <string>
 #include <tuple>
+#include <utility>
 #include <vector>
 
 #include "sim/program/job.h"
@@ -49,6 +50,8 @@ class TracedChannels {
   std::int64_t recorded_ranks_ = 0;
   std::vector<ChannelRow> rows_;
   std::map<std::string, Group> groups_;
+  /// The key in `groups_`, by name and rank, of a group whose name other ranks' group has too.
+  std::map<std::pair<std::string, Rank>, std::string> namesakes_;
   std::map<std::string, std::uint32_t> placed_;  ///< index into Job::groups, by group name
   std::map<std::tuple<std::int64_t, std::int64_t, std::int64_t>, Channel> ways_;
 };
