@@ -55,17 +55,18 @@ void resolve_image_size(Changes& changes, const Question& question, const Librar
   const auto size = value_set(changes, kPixelsPath);
   if (!size) return;
   const std::int64_t side = token_side_of(model_asked_about(changes, question, library));
+  // The smallest image that the model's image processor allows (min_pixels) covers 2 x 2 image
+  // tokens.
+  const std::int64_t least = 4 * side * side;
   const std::vector<std::string> sides = split_at(*size, "xX");
   if (sides.size() == 2 && number_of<std::uint16_t>(sides[0]) > 0 &&
       number_of<std::uint16_t>(sides[1]) > 0) {
     const double pixels = resized_side(number_of<double>(sides[0]).value_or(0), side) *
                           resized_side(number_of<double>(sides[1]).value_or(0), side);
-    replace_value(changes, kPixelsPath, std::to_string(std::llround(pixels)));
+    replace_value(changes, kPixelsPath,
+                  std::to_string(std::max<std::int64_t>(std::llround(pixels), least)));
     return;
   }
-  // The smallest image that the model's image processor allows (min_pixels) covers 2 x 2 image
-  // tokens.
-  const std::int64_t least = 4 * side * side;
   if (value_set(question.flags, kPixelsPath) && number_set(changes, kPixelsPath, least) < least)
     throw Error(ErrorKind::kUsage, "--image-pixels " + *size +
                                        " counts all pixels of an image, and this model needs at "

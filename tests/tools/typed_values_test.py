@@ -54,7 +54,9 @@ class TypedValues(unittest.TestCase):
 
     def test_each_side_of_an_image_is_rounded_to_whole_tokens(self) -> None:
         # Python rounds 400 / 32 = 12.5 to 12. 1280 / 28 and 720 / 28 round to 46 and 26.
-        for model, size, tokens in (("qwen3-vl-2b", "400x400", 12 * 12), ("qwen2.5-vl-3b", "1280x720", 46 * 26)):
+        # The processor enlarges 32 x 32 pixels to its minimum of 56 x 56.
+        for model, size, tokens in (("qwen3-vl-2b", "400x400", 12 * 12), ("qwen2.5-vl-3b", "1280x720", 46 * 26),
+                                    ("qwen2.5-vl-3b", "32x32", 2 * 2)):
             (self.folder / "s.json").write_text(json.dumps(
                 {"model": model, "topology": "h100", "stack": "transformers", "plan": {"dp": 1},
                  "training": {"global_batch_size": 1, "seq_len": 2048}}))
@@ -65,6 +67,11 @@ class TypedValues(unittest.TestCase):
     def test_a_side_is_not_taken_for_the_pixels_of_an_image(self) -> None:
         error = self.stepcast("memory --model qwen2.5-vl-3b --topology h100 --image-pixels 512", code=2).stderr
         self.assertIn("write 512x512", error)
+
+    def test_a_folder_does_not_hide_the_shipped_comparisons(self) -> None:
+        (self.folder / "site").mkdir()
+        run = subprocess.run([STEPCAST, "methods", "site"], capture_output=True, text=True, cwd=self.folder)
+        self.assertIn("sites", run.stderr)
 
 
 if __name__ == "__main__":

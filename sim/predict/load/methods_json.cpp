@@ -112,7 +112,7 @@ class MethodsReader {
 /// scenarios/methods folders.
 std::string methods_file(const std::string& name, const Library& library) {
   std::error_code failed;
-  if (is_path(name) || std::filesystem::exists(name, failed)) return name;
+  if (is_path(name) || std::filesystem::is_regular_file(name, failed)) return name;
   std::vector<std::string> folders = {library.root}, names;
   folders.insert(folders.end(), library.further.begin(), library.further.end());
   for (const std::string& folder : folders)
