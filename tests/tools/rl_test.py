@@ -211,6 +211,25 @@ class Rl(unittest.TestCase):
             self.assertEqual("model_dtype=bf16" in script, dtype == "bf16")
             self.assertNotIn("no setting", script)
 
+    def test_a_model_that_is_loaded_in_fp16_has_no_fp32_weights(self) -> None:
+        script = SCRIPT + "actor_rollout_ref.actor.fsdp_config.model_dtype=fp16"
+        self.assertFalse(self.imported(script)["training"]["master_weights"])
+        training = self.imported(script + " actor_rollout_ref.model.lora_rank=8")["training"]
+        self.assertNotIn("upcast_frozen", training["adapters"])
+
+    def test_the_moe_kernels_of_megatron_are_read_or_named(self) -> None:
+        def imported(setting: str) -> Any:
+            return self.imported(SCRIPT + "model_engine=megatron actor_rollout_ref.actor.megatron."
+                                 f"{{expert_model_parallel_size=2,override_transformer_config.{setting}}}",
+                                 "--model mixtral-8x7b")
+
+        # Megatron's moe_flex_dispatcher_backend is DeepEP by default.
+        self.assertEqual(imported("moe_token_dispatcher_type=flex")["plan"]["dispatcher"], "by_node")
+        for key, value in [("moe_token_dispatcher_type", "allgather"), ("moe_grouped_gemm", "False"),
+                           ("moe_permute_fusion", "False"), ("moe_router_fusion", "True")]:
+            self.assertIn(key, str(imported(f"{key}={value}")["left_out"]))
+        self.assertNotIn("moe_grouped_gemm", json.dumps(imported("moe_grouped_gemm=True")))
+
     def test_a_neutral_number_may_end_in_a_point(self) -> None:
         self.assertNotIn("left_out", self.imported(
             SCRIPT + "actor_rollout_ref.actor.entropy_coeff=0. "

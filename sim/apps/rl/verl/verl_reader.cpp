@@ -85,6 +85,9 @@ const KeyRow kLeftOutSettings[] = {
      "the copies to and from the host in each step"},
     {"*attn_implementation", "attention is FlashAttention-2", "flash_attention_*"},
     {"*.moe_token_dispatcher_type", "tokens are dispatched by all-to-all", "alltoall* flex"},
+    {"*.moe_grouped_gemm", "the experts of a rank run as one grouped GEMM", "true"},
+    {"*.moe_permute_fusion", "an MoE permutation is one fused kernel", "true"},
+    {"*.moe_router_fusion", "the MoE router is not fused"},
     {"trainer.critic_warmup", "every step has an update", "0 1"},
     {"trainer.balance_batch", "the replicas get equally many tokens", "true"},
     {"*.full_determinism", "the time of deterministic kernels"},
@@ -260,7 +263,8 @@ void VerlReader::read_fsdp(const VerlTrainerKeys& keys, std::string_view ulysses
                     std::to_string(replicas.shard_group) +
                     " GPUs, which are whole Ulysses groups, so the run needs more memory");
   }
-  is_pure_bf16_ = is_listed(config_.word(keys.fsdp + "model_dtype"), "bf16 bfloat16");
+  has_16_bit_weights_ =
+      is_listed(config_.word(keys.fsdp + "model_dtype"), "bf16 bfloat16 fp16 float16 16");
   read_adapters();
   set_replicas(gpus);
 }
@@ -328,7 +332,11 @@ void VerlReader::read_megatron_recompute(const std::string& prefix) {
 
 void VerlReader::read_megatron_layers(const std::string& prefix) {
   read_megatron_recompute(prefix);
-  if (config_.on(prefix + "moe_enable_deepep") && plan_.experts.ranks > 1)
+  // DeepEP is the default backend of the flex dispatcher, so moe_enable_deepep is optional. Other
+  // dispatchers stay unread, for report_left_out_settings().
+  const Flag* const dispatcher = config_.peek(prefix + "moe_token_dispatcher_type");
+  const bool is_flex = dispatcher != nullptr && dispatcher->values.front() == "flex";
+  if ((config_.on(prefix + "moe_enable_deepep") || is_flex) && plan_.experts.ranks > 1)
     plan_.experts.dispatcher = ExpertPlan::Dispatcher::kByNode;
   is_fp8_ = config_.is_used(prefix + "fp8");
   if (const std::string recipe = config_.word(prefix + "fp8_recipe", "delayed");
@@ -429,7 +437,7 @@ void VerlReader::begin_scenario(JsonWriter& json, std::int64_t gpus) {
 void VerlReader::write_training(JsonWriter& json, const char* unchunked_loss) const {
   json.member("precision", is_fp8_ ? "fp8" : "bf16");
   json.member("loss", config_.on("model.use_fused_kernels") ? "chunked" : unchunked_loss);
-  if (is_pure_bf16_ && lora_rank_ == 0) json.member("master_weights", false);
+  if (has_16_bit_weights_ && lora_rank_ == 0) json.member("master_weights", false);
   if (lora_rank_ == 0) return;
   json.key("adapters");
   json.begin_object(JsonWriter::Layout::kOneLine);
@@ -439,7 +447,7 @@ void VerlReader::write_training(JsonWriter& json, const char* unchunked_loss) co
   else
     write_list(json, "targets", lora_targets_);
   // FSDP loads the model in model_dtype, whose default is fp32, even if its weights are frozen.
-  if (!is_megatron_ && !is_pure_bf16_) json.member("upcast_frozen", true);
+  if (!is_megatron_ && !has_16_bit_weights_) json.member("upcast_frozen", true);
   json.end_object();
 }
 

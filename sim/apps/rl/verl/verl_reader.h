@@ -65,7 +65,7 @@ class VerlReader {
   void refuse_unknown_values();
 
   std::string model_;
-  bool is_fp8_ = false, is_pure_bf16_ = false;
+  bool is_fp8_ = false, has_16_bit_weights_ = false;
   std::int64_t lora_rank_ = 0;
   std::vector<std::string> lora_targets_;
 };
