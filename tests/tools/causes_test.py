@@ -106,6 +106,14 @@ class Causes(unittest.TestCase):
             if "accumulation" in cause["text"] or "microbatch" in cause["text"]:
                 self.assertGreaterEqual(cause["severity"], 0.5)
 
+    def test_the_speed_of_a_run_with_another_batch_is_not_computed_from_the_scenario(self) -> None:
+        job = {**gpt2(1), "plan": {"micro_batch_size": 2}, "training": {"global_batch_size": 4, "seq_len": 1024}}
+        measured = self.file("run.json", json.dumps({**job, "measured": step(job, times=2)}))
+        for tokens in 4096, 8192:  # The scenario has 4 x 1,024 tokens.
+            text = run("validate", measured, "--verbose", "--measured", f"tokens-per-step={tokens}",
+                       folder=self.folder).stdout
+            self.assertEqual("measured speed" in text, tokens == 4096)
+
     def test_a_trace_of_another_gpu_is_rejected(self) -> None:
         trace = {"deviceProperties": [{"id": 0, "name": "NVIDIA L4"}, {"id": 1, "name": "NVIDIA L40S"}],
                  "traceEvents": [{"ph": "X", "cat": "kernel", "name": "gemm", "pid": 1, "ts": 1, "dur": 9}]}

@@ -173,6 +173,14 @@ void add_verdict_lines(Document& document, const Assessment& assessment) {
                                   " that its stack has stored");
 }
 
+/// Returns whether the tokens or samples that were counted in the run contradict the scenario.
+bool has_other_batch(const Assessment& assessment) {
+  return assessment.causes &&
+         std::ranges::any_of(assessment.causes->findings, [](const CauseRanking::Clue& clue) {
+           return clue.is_unusual && is_listed(clue.code, "tokens_per_step samples_per_step");
+         });
+}
+
 void add_judged_job(Document& document, const Assessment& assessment) {
   const MeasuredRun& run = *assessment.run;
   const Scenario& scenario = run.scenario;
@@ -183,7 +191,8 @@ void add_judged_job(Document& document, const Assessment& assessment) {
                 ", ");
   document.optional(Need::kHigh).line("plan", facts.plan_summary, ", ");
   const Seconds time(assessment.decisive_verdict().time.value_or(JudgedValue()).measured);
-  if (time == Seconds(0) || facts.tokens == 0) return;
+  // The speed follows from the scenario's batch, so it is not that of a run with another one.
+  if (time == Seconds(0) || facts.tokens == 0 || has_other_batch(assessment)) return;
   const double mfu = run.report.causal_mfu() * (run.report.step_time / time);
   document.optional(Need::kLow)
       .line("measured speed", count_text(facts.tokens / time.value()) + " " + facts.unit + "/s" +
