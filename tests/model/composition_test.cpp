@@ -181,6 +181,18 @@ TEST(Composition, LevelsOfAPyramidHaveHalfTheSidesEach) {
             std::string::npos);
 }
 
+// Pooling without padding, as in VGG, turns 15 x 15 into 7 x 7.
+TEST(Composition, LevelsOfAPyramidMayRoundDown) {
+  EXPECT_EQ(why_not(R"({
+      "large": {"kind": "convolutions", "image": [3, 15, 15],
+                "layers": [{"kind": "convolution", "channels": 4, "window": 3, "count": 2}]},
+      "small": {"kind": "convolutions", "from": "large",
+                "layers": [{"kind": "max_pooling", "window": 2, "padding": 0}]},
+      "p": {"kind": "pyramid", "from": ["large", "small"]},
+      "d": {"kind": "detector", "from": "p", "classes": 5, "boxes": 3}})"),
+            "");
+}
+
 // The counts of timm's resnext101_32x4d and seresnext101_32x4d.
 TEST(Composition, GroupsDivideTheWeightsOfResnext) {
   EXPECT_EQ(count_parameters(shipped("resnext-101-32x4d")).total, 44'177'704);

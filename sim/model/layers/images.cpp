@@ -200,8 +200,9 @@ Flow add_upsampling(GraphBuilder& graph, const std::string& name, const Flow& in
   const std::int64_t planes = graph.shape().batch * input.features;
   const Layout x = Layout::dense(planes, input.positions()),
                y = Layout::dense(planes, output.positions());
+  const std::int64_t padding = 2 * input.height > height ? 1 : 0;
   const auto call = [&](KernelKind kind, std::vector<OperandRef> operands) {
-    return kernel_call(graph, kind, {planes, height, width, 2, 2, height % 2}, std::move(operands));
+    return kernel_call(graph, kind, {planes, height, width, 2, 2, padding}, std::move(operands));
   };
   Operator op = operator_on(name, input, output);
   op.forward = {

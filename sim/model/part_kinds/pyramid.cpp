@@ -1,21 +1,24 @@
 // A feature pyramid network [Lin et al. 2016, figure 3]. The backbone's feature maps, largest
 // first, are projected to a common channel count, and each is summed with the upsampled smaller
 // levels. RetinaNet [Lin et al. 2017, Focal Loss] appends further, smaller levels.
+#include <cstdlib>
+
 #include "sim/model/layers/images.h"
 #include "sim/model/part_kinds/part_kinds.h"
 
 namespace stepcast {
 namespace {
 
-/// Checks that each level has half the height and width of the previous one, allowing for odd
-/// sizes.
+/// Checks that each level has half the height and width of the previous one. A padded convolution
+/// rounds an odd size up, and pooling without padding rounds it down.
 void check_levels(const std::vector<Flow>& levels) {
   const auto text = [](const Flow& planes) {
     return std::to_string(planes.height) + " x " + std::to_string(planes.width);
   };
   for (std::size_t i = 0; i + 1 < levels.size(); ++i) {
     const Flow &large = levels[i], &small = levels[i + 1];
-    if (small.height != (large.height + 1) / 2 || small.width != (large.width + 1) / 2)
+    if (std::abs(2 * small.height - large.height) > 1 ||
+        std::abs(2 * small.width - large.width) > 1)
       throw Error(ErrorKind::kInput, "reads feature maps of " + text(large) + ", then " +
                                          text(small) +
                                          "; name the largest first in \"from\", each with twice "
