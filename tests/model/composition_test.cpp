@@ -323,6 +323,25 @@ TEST(Composition, AFrozenBackboneMayEndInARelu) {
   EXPECT_FALSE(pieces.back().frozen);
 }
 
+// Megatron replicates KV heads, so the 8 query heads limit tp. Separate Q, K and V projections are
+// limited by the 2 KV heads. An MoE layer has no MLP of ffn_hidden_size.
+TEST(ComposedModels, TensorParallelismMayExceedTheKvHeads) {
+  const auto ranks = [](const std::string& more) {
+    const Model model = read(R"({"name": "m", "parts": {
+        "e": {"kind": "embedding", "vocab_size": 256, "hidden_size": 64},
+        "t": {"kind": "transformer", "from": "e", "num_layers": 2, "hidden_size": 64,
+              "num_heads": 8, "num_kv_heads": 2)" +
+                             more + R"(}, "h": {"kind": "lm_head", "from": "t"}}})");
+    return model.composition->tensor_ranks;
+  };
+  EXPECT_EQ(ranks(""), 8);
+  EXPECT_EQ(ranks(R"(, "key_bias": false)"), 2);
+  EXPECT_EQ(ranks(R"(, "ffn_hidden_size": 100)"), 4);
+  EXPECT_EQ(ranks(R"(, "ffn_hidden_size": 100, "num_experts": 4, "num_experts_per_tok": 1,
+                     "moe_ffn_hidden_size": 32, "linear_bias": false)"),
+            8);
+}
+
 // Soft-capping has no executable kernel, so it shows in Composition::timing_only.
 TEST(ComposedHead, TakesTheSoftCappingOfItsTransformer) {
   const auto caps = [](const std::string& transformer, const std::string& head) {

@@ -71,10 +71,16 @@ TensorId add_layers(GraphBuilder& graph, TensorId stream, const LayerForm& form)
   graph.set_run({});
   graph.notes().layer_kind = 0;
   for (LayerType& type : types) {
-    share_out(graph,
-              form.relative ? 1 : std::gcd(type.model.num_kv_heads, type.model.ffn_hidden_size));
     type.tokens = {.texts = graph.shape().seq_len};
     type.attends_to_encoder = form.asks.tensor != kNoTensor;
+    // Only a packed self-attention projection can replicate its KV heads. A plan's other limits are
+    // checked for each layer type, as in a plain transformer.
+    const bool replicates_keys = form.has_packed_projection() && !type.attends_to_encoder;
+    share_out(graph, form.relative     ? 1
+                     : replicates_keys ? type.model.num_heads
+                                       : type.model.num_kv_heads);
+    if (type.kind.mlp && !type.model.experts.are_used())
+      share_out(graph, type.model.ffn_hidden_size);
     type.frozen = graph.notes().frozen;
     type.scales_products = form.has_packed_projection();
     graph.notes().layers.push_back(std::move(type));
