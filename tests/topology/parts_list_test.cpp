@@ -201,6 +201,17 @@ TEST(PartsList, AFiberIsChosenThatHasTransceiversForTheCages) {
   EXPECT_EQ(list.cables.front().cable.medium, Medium::kSingleMode);
 }
 
+// The catalog has nothing for 300 Gb/s. The generic parts cost 3/4 of the catalog's for 400 Gb/s.
+TEST(PartsList, AQuoteDoesNotPriceAGenericPart) {
+  const auto parts = [](const std::string& hardware) {
+    return DescribedNetwork{32, kRails, hardware, 8, 300}.parts();
+  };
+  const PartsList quoted = parts(R"("prices": {"qm9700": "20000 USD", "400g-sr": "300 USD"})");
+  EXPECT_DOUBLE_EQ(quoted.switches.front().part.price.value(),
+                   0.75 * find_part({}, "qm9700")->price.value());
+  EXPECT_EQ(quoted.price(), parts("").price());
+}
+
 TEST(PartsList, AQuoteReplacesThePriceOfOnePart) {
   const PartsList shipped = DescribedNetwork{32, kRails}.parts();
   const PartsList quoted =

@@ -56,7 +56,7 @@ NetworkPart link_part_for(const NetworkHardware& hardware, const LinkNeed& need)
           .medium = need.medium,
           .reach_m = nearest.reach_m,
           .power = nearest.power * scale,
-          .price = nearest.price * scale,
+          .price = price_before_quote(nearest) * scale,
           .price_source = "the price per bandwidth of " + nearest.name};
 }
 

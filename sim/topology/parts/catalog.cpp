@@ -287,6 +287,14 @@ void set_quote(NetworkPart& part, Dollars price) {
   part.price_valid_on = part.price_source = "";
 }
 
+Dollars price_before_quote(const NetworkPart& part) {
+  const NetworkPart* const shipped = find_named(shipped_network_parts(), part.name);
+  if (shipped == nullptr) return part.price;
+  NetworkPart quoted = *shipped;
+  set_quote(quoted, part.price);
+  return quoted == part ? shipped->price : part.price;
+}
+
 const NetworkPart* read_part_name(Fields& fields, std::string_view key,
                                   const NetworkHardware& hardware, PartType type) {
   const Faultless faultless(fields.problems());

@@ -26,6 +26,9 @@ const NetworkPart* find_nic(const NetworkHardware& hardware, BytesPerSec bandwid
 
 /// Replaces the catalog price of a hardware component with the user's `price`.
 void set_quote(NetworkPart& part, Dollars price);
+/// Returns the catalog price of a built-in part that may have a quote, or the price of a custom
+/// part. Generic parts are priced from this, because a quote applies only to its own part.
+Dollars price_before_quote(const NetworkPart& part);
 
 /// Reads a topology's `network_hardware`.
 NetworkHardware read_hardware(const JsonValue& value, Problems& problems);

@@ -61,7 +61,7 @@ NetworkPart described_switch(std::int64_t radix, BytesPerSec port, const Network
   while (part.modes.back().speed * 2.0 <= kFastestJoinedPort && part.modes.back().count >= 8)
     part.modes.push_back({part.modes.back().speed * 2.0, part.modes.back().count / 2});
   const double scale = capacity_of(part) / capacity_of(nearest);
-  part.price = nearest.price * scale;
+  part.price = price_before_quote(nearest) * scale;
   part.power = nearest.power * scale;
   part.price_source = "the price per capacity of " + nearest.name;
   return part;
