@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "sim/compute/scaled_numbers.h"
+#include "sim/plan/stage_plan.h"
 #include "sim/program/verify.h"
 #include "tests/lowering/job_support.h"
 
@@ -101,6 +102,24 @@ INSTANTIATE_TEST_SUITE_P(ScaledProducts, EveryRecipe,
                          [](const auto& recipe) {
                            return std::string(format_of(recipe.param).name);
                          });
+
+// The first rank has virtual stages of three layers and of one. Three layers of four GEMMs reduce
+// two fp32 amax values for each GEMM in the forward pass: 96 bytes.
+TEST(ScaledProducts, AmaxBuffersHoldTheLargestVirtualStage) {
+  LowPrecisionJob low(ScaleRecipe::kDelayed);
+  low.model.num_layers = 6;
+  low.plan.tp = low.plan.pp = low.plan.virtual_stages = 2;
+  low.plan.schedule = "interleaved";
+  StagePlan stages;
+  stages.layout = "Ettt|t|t|tL";
+  stages.parts = read_layout(stages.layout);
+  low.plan.stages = std::make_shared<const StagePlan>(stages);
+  const Program program = low.job(4).programs.front();
+  EXPECT_EQ(verify(program), std::vector<std::string>{});
+  EXPECT_TRUE(std::ranges::any_of(program.buffers, [](const Buffer& buffer) {
+    return buffer.name == "maxima" && buffer.size >= Bytes(96);
+  }));
+}
 
 TEST(ScaledProducts, WeightsAreCastInTheFirstMicrobatch) {
   LowPrecisionJob low(ScaleRecipe::kMxfp8);

@@ -115,17 +115,19 @@ void ScaledWeights::share_maxima(const ChunkBuffers& chunk, Pass pass) {
   for (const GraphInstance& graph : chunk.graphs)
     products += std::ranges::count_if(graph.graph().weights, &Weight::scaled);
   if (products == 0) return;
-  if (maxima_ == kNone)
-    maxima_ = writer_.program().resident("maxima", Bytes(3 * products * size_of(Dtype::kFp32)),
-                                         Dtype::kFp32, BufferCategory::kWorkspace, AtStart::kKept);
   // Each GEMM has three amax values: input and weight in the forward pass, and the output gradient
   // in the backward pass.
-  const std::int64_t numbers = products * (pass == Pass::kForward ? 2 : 1);
+  const Bytes one_each(products * size_of(Dtype::kFp32));
+  const Bytes size = one_each * (pass == Pass::kForward ? 2 : 1);
+  // The virtual stages of a rank share the buffer, but may have different numbers of layers.
+  ProgramBuilder& program = writer_.program();
+  if (maxima_ == kNone || program.facts().buffers[maxima_].size < size)
+    maxima_ = program.resident("maxima", one_each * 3, Dtype::kFp32, BufferCategory::kWorkspace);
   const GroupChannel& tensor = groups_.find("tensor");
   writer_.collective({.stream = tensor.stream,
                       .channel = tensor.channel,
                       .kind = CollectiveKind::kAllReduce,
-                      .size = Bytes(numbers * size_of(Dtype::kFp32)),
+                      .size = size,
                       .dtype = Dtype::kFp32,
                       .parts = {writer_.whole_part(maxima_, maxima_)},
                       .reduce = ReduceOp::kMax},
