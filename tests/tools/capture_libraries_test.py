@@ -3,7 +3,7 @@ import json
 import pathlib
 import subprocess
 
-from captures import FOLDER, GPT, PARAMETERS, PYTHON, InAFolder, environment, main, stepcast
+from captures import FOLDER, GPT, PARAMETERS, PYTHON, InAFolder, environment, main, release_of, stepcast
 from sweeps import SampledTests
 
 SHELL_SCRIPT = f"""set -e
@@ -76,6 +76,11 @@ class Launchers(InAFolder):
         self.assertEqual(capture.report["plan"], "dp 32")
         self.assertIn("would start 4 ranks, and --gpus makes them 32", capture.done.stderr)
 
+    def test_the_module_of_accelerate_uses_every_visible_gpu(self) -> None:
+        (self.folder / "size.py").write_text("import os; print('ranks', os.environ['WORLD_SIZE'])")
+        capture = self.capture("python -m accelerate.commands.accelerate_cli launch size.py", 0)
+        self.assertIn("ranks 8", capture.done.stderr)
+
     def test_launchers_count_the_visible_gpus_and_the_slots_of_each_host(self) -> None:
         (self.folder / "size.py").write_text("import os; print('ranks', os.environ['WORLD_SIZE'])")
         (self.folder / "deepspeed/launcher").mkdir(parents=True)
@@ -144,6 +149,11 @@ class StandIns(InAFolder):
         self.assertNotIn(":1024x8192:", capture.text)  # The logits of all tokens never exist.
         self.assertEqual([name for name, _ in operators].count("stand_in.liger.rms_norm"), 5)
         self.assertIn("stand_in.apex.optimizer_update", dict(operators))
+
+    def test_liger_patches_and_returns_what_the_package_does(self) -> None:
+        if release_of("transformers") < (5, 5):
+            self.skipTest("needs the models of Transformers 5.5")
+        self.assertIn("\nall checks passed\n", "\n" + self.capture("liger.py", 1, "--with", "liger_kernel").done.stderr)
 
     def test_calls_state_and_submodules_are_those_of_the_packages(self) -> None:
         capture = self.capture("stand_ins.py state", 1, "--with", PACKAGES)

@@ -14,7 +14,8 @@ from stepcast_capture.settings import USAGE, fail
 
 # These programs and modules start the ranks of another program.
 LAUNCHERS = ("torchrun", "accelerate", "accelerate-launch", "deepspeed", "ds", "torch.distributed.run",
-             "torch.distributed.launch", "accelerate.commands.launch", "deepspeed.launcher.runner")
+             "torch.distributed.launch", "accelerate.commands.launch", "accelerate.commands.accelerate_cli",
+             "deepspeed.launcher.runner")
 INLINE_FILE = "<command>"  # the file name of a program from -c or from standard input
 
 
