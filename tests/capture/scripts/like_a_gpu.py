@@ -11,8 +11,8 @@ import torch
 import torch.distributed as dist
 from torch.utils.checkpoint import checkpoint
 
-from stepcast_capture import (calls, collectives, libraries, models, optimizers, pinned, session, stand_in, trackers,
-                              trained_weights)
+from stepcast_capture import (calls, collectives, libraries, models, optimizers, pinned, session, source_files,
+                              stand_in, trackers, trained_weights)
 
 gpu, tl = stand_in.gpu, None
 
@@ -235,6 +235,23 @@ def check_pool_of_streams():
     # c10/cuda/CUDAStream.cpp hands out 32 streams in turn, and the default stream is none of them.
     numbers = {torch.cuda.Stream().stream_id for _ in range(300)}
     assert len(numbers) == 32 and torch.cuda.default_stream().stream_id not in numbers
+
+
+def check_members_of_streams():
+    _, highest = torch.cuda.Stream.priority_range()
+    assert torch.cuda.streams.Stream(0, highest).priority == -3
+    assert torch.cuda.streams.Event().record().device == torch.device("cuda", 0)
+
+
+def check_several_out_arguments():
+    values, indices = (torch.empty(4, dtype=torch.long, device="cuda") for _ in range(2))
+    torch.sort(-torch.arange(4, device="cuda"), out=(values, indices))
+    assert indices.tolist() == [3, 2, 1, 0]
+
+
+def check_own_function_named_call():
+    assert source_files.shown_file("train.py", "call") == ("train.py", True)
+    assert source_files.shown_file(f"/cache/aa/c{'a' * 51}.py", "call") == ("", False)
 
 
 def check_hooks_of_a_moved_weight():

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import functools
 import os
+import re
 import sys
 import sysconfig
 
 from stepcast_capture.command import INLINE_FILE
 
 PYTHON_FOLDER = sysconfig.get_path("stdlib")
+GENERATED_FILE = re.compile(r"c[a-z2-7]{51}\.py")  # Inductor names its files by a hash, in any cache folder.
 
 
 @functools.cache
@@ -20,7 +22,7 @@ def shown_file(file: str, function: str) -> tuple[str, bool]:
         return file, True
     frameworks = (__file__, getattr(sys.modules.get("torch"), "__file__", __file__))
     if file.startswith(("<", *(os.path.dirname(each) + os.sep for each in frameworks))) or "torchinductor" in file or \
-            function == "call":
+            function == "call" and GENERATED_FILE.fullmatch(os.path.basename(file)):
         return "", False
     if {"site-packages", "dist-packages"} & set(file.split(os.sep)):
         return file.rpartition("-packages" + os.sep)[2], False

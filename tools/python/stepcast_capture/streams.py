@@ -19,6 +19,7 @@ POOL_SIZE = 32  # PyTorch hands out this many streams of each priority in turn (
 class Event:
     log: Log
     _numbers = itertools.count()
+    device, cuda_event = torch.device("cuda", 0), 0
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         self._number: int | None = None
@@ -48,10 +49,11 @@ class Stream:
     log: Log
     _all: dict[int, Stream] = {}
     _issued: dict[int, list[int]] = collections.defaultdict(list)  # the IDs that each priority has handed out
-    device, device_index, cuda_stream, priority = torch.device("cuda", 0), 0, 0, 0
+    device, device_index, cuda_stream = torch.device("cuda", 0), 0, 0
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
-        issued = self._issued[kwargs.get("priority", 0)] if self._all else []  # The default stream is in no pool.
+        self.priority: int = kwargs.get("priority", args[1] if len(args) > 1 else 0)
+        issued = self._issued[self.priority] if self._all else []  # The default stream is in no pool.
         self.stream_id: int = issued[-POOL_SIZE] if len(issued) >= POOL_SIZE else len(self._all)
         issued.append(self.stream_id)
         self._all[self.stream_id] = self
@@ -60,6 +62,10 @@ class Stream:
     @classmethod
     def current(cls, device: Any = None) -> Stream:
         return cls._all[cls.log.stream]
+
+    @staticmethod
+    def priority_range() -> tuple[int, int]:
+        return 0, -3  # PyTorch uses four priorities (c10/cuda/CUDAStream.h).
 
     def record_event(self, event: Event | None = None) -> Event:
         return (event or Event()).record(self)
@@ -126,8 +132,9 @@ def install(log: Log) -> None:
     for module in (torch.cuda, torch.accelerator):
         replace(module, current_stream=lambda device=None: Stream.current(),
                 set_stream=lambda stream: set_stream(stream), synchronize=lambda device=None: log.add("sync_device"))
-    replace(torch.cuda, Stream=Stream, Event=Event, default_stream=returning(default),
-            stream=lambda stream: stream or contextlib.nullcontext())
+    for module in (torch.cuda, torch.cuda.streams):
+        replace(module, Stream=Stream, Event=Event)
+    replace(torch.cuda, default_stream=returning(default), stream=lambda stream: stream or contextlib.nullcontext())
     for module in (torch.cuda, torch.cuda.memory):
         replace(module, empty_cache=lambda: log.add("empty_cache"))
     replace(torch, Event=Event, Stream=_CreatesStreams("Stream", (torch._C.Stream,), {}))

@@ -197,7 +197,7 @@ class KnownValues:
         # Keep the values of a cast of a small integer tensor even if the result exceeds the size limit for floats,
         # since counts are often cast to float before they are summed.
         is_cast = name == "_to_copy" and not args[0].is_floating_point() and is_small(args[0])
-        read = inputs[:-1] if "out" in kwargs else inputs
+        read = inputs[:len(inputs) - sum(each.is_out for each in func._schema.arguments)] if kwargs else inputs
         needed = read[1:] if name in OVERWRITES else [] if name.startswith("new_") or "_like" in name else read
         is_routed = any(is_fake(tensor) and _key(tensor) in self._routed for tensor in needed)
         if "empty" in name:
