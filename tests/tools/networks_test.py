@@ -269,6 +269,12 @@ class Networks(unittest.TestCase):
             self.assertEqual(row["network_price_usd"], 1000 * row["switches"] + 10.5 * row["transceivers"])
             self.assertEqual(row["server_price_usd"], 8 * 200000)
 
+    def test_a_run_without_a_length_still_compares_networks(self) -> None:
+        search = ["--effort", "0.05", "--topologies", "dgx-h100,meta-roce-h100"]
+        self.write("run.json", {**JOB, "run": {"restart": "20 min"}})
+        self.assertEqual(self.answer("search", "run.json", *search).keys(),
+                         self.answer("search", "job.json", *search).keys())
+
     def test_rent_includes_the_hourly_price_of_a_network(self) -> None:
         tuning = self.answer("tune", "job.json", "--goal", "rent", "--within", "0", "--vary",
                              "topology.network_hardware.price_per_switch_hour=20 USD/h,1 USD/h")

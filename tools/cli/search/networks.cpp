@@ -23,10 +23,14 @@ bool states_run_or_rent(const ScenarioArguments& scenario, const Library& librar
                                      "prices.price_per_gpu_hour"},
                           [&](const char* path) { return scenario.sets(path); });
   if (is_set || scenario.name().empty()) return is_set;
-  return open_own_or_named(scenario.name(), library, &Library::scenario_file)
-      .root()
-      .member("run")
-      .has_value();
+  const JsonDocument file = open_own_or_named(scenario.name(), library, &Library::scenario_file);
+  const auto has = [&](const char* section, const char* key) {
+    const std::optional<JsonValue> value = file.root().member(section);
+    return value && value->member(key);
+  };
+  // A run may state only its failures or its checkpoints, and then has no length to price.
+  return has("run", "tokens") || has("run", "samples") || has("run", "epochs") ||
+         (file.root().member("run") && has("training", "lengths"));
 }
 
 NetworkSearch search_networks_with_progress(OfferQuestion question,
