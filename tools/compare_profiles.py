@@ -34,7 +34,10 @@ def read_points(path):
     """Microseconds by kernel, of a profile."""
     try:
         with open(path, encoding="utf-8") as file:
-            points = json.load(file)["points"]
+            profile = json.load(file)
+        tables = {"cudnn_points": profile["cudnn_points"]} if "cudnn_points" in profile else {}
+        if "points" in profile or not tables:
+            tables["points"] = profile["points"]
     except OSError as error:
         raise NoProfile(f"{path}: cannot open: {error.strerror}") from error
     except ValueError as error:
@@ -43,18 +46,19 @@ def read_points(path):
         raise NoProfile(f"{path}: has no \"points\", the kernels that `stepcast profile -o` timed one by one"
                         ) from error
     times = {}
-    for index, point in enumerate(points):
-        try:
-            key, time = read_point(point)
-        except (AttributeError, KeyError, TypeError, ValueError) as error:
-            raise NoProfile(f"{path}: points[{index}] is no measured kernel: {error!r}; see "
-                            "tools/manual/device-profiles.md") from error
-        times[key] = time
+    for name, points in tables.items():
+        for index, point in enumerate(points):
+            try:
+                key, time = read_point(point)
+            except (AttributeError, KeyError, TypeError, ValueError) as error:
+                raise NoProfile(f"{path}: {name}[{index}] is no measured kernel: {error!r}; see "
+                                "tools/manual/device-profiles.md") from error
+            times[(*key, name)] = time
     return times
 
 
 def class_of(key):
-    kernel, _, dims, _ = key
+    kernel, _, dims, *_ = key
     if kernel.startswith(MIXERS):
         return "token mixers"
     if "gemm" in kernel:

@@ -65,6 +65,13 @@ class CompareProfiles(unittest.TestCase):
         })
         self.assertEqual((result["only_in_first"], result["only_in_second"]), (1, 0))
 
+    def test_the_attention_of_cudnn_is_compared_separately(self) -> None:
+        first, second = ({"points": FIRST[3:4], "cudnn_points": [{**FIRST[3], "time": time}]}
+                         for time in ("40 us", "44 us"))
+        row = json.loads(self.run_tool(first, second, "--json").stdout)["classes"][0]
+        # The median of 0 and 10 %.
+        self.assertEqual((row["name"], row["kernels"], round(row["median_abs"], 9)), ("attention", 2, 0.05))
+
     def test_scans_and_sparse_attention_are_token_mixers(self) -> None:
         profile = {"points": [point(name, [1, 64], "9 us")
                               for name in ("mamba_scan_forward", "sparse_attention_forward")]}
