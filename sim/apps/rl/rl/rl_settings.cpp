@@ -151,10 +151,10 @@ void check_scope(Fields& fields, const Rl& rl) {
                   "= \"" + rl.algorithm + "\" is unknown; did you mean \"" + *meant + "\"?");
   else if (meant != rl.algorithm)
     fields.reject_as_unsupported(
-        "algorithm", "= \"" + rl.algorithm +
-                         "\" is not supported: a critic, as in PPO, and dynamic sampling, as in "
-                         "DAPO, are not modeled; known: " +
-                         std::string(kCriticFreeAlgorithms));
+        "algorithm",
+        "= \"" + rl.algorithm +
+            "\" is not supported; known: " + std::string(kCriticFreeAlgorithms) +
+            ". A critic, as in PPO, and dynamic sampling, as in DAPO, are not modeled");
   if (rl.staleness > 1)
     fields.reject_as_unsupported(
         "staleness",
