@@ -58,9 +58,17 @@ def unsupported(what: str) -> Any:
          UNSUPPORTED)
 
 
-def ignore_option(name: str, is_on: Any) -> None:
+def _warn(text: str) -> None:
+    gpu.findings.warn("missing_stand_in", text)
+
+
+# Dynamo calls a function with this mark of torch.compiler.assume_constant_result() instead of breaking its graph.
+setattr(_warn, "_dynamo_marked_constant", True)
+
+
+def ignore_option(name: str, is_on: Any, effect: str = "need less memory") -> None:
     if is_on:
-        gpu.findings.warn("missing_stand_in", f"{name} has no stand-in, so a real step may need less memory")
+        _warn(f"{name} has no stand-in, so a real step may {effect}")
 
 
 def _main_file(path: pathlib.Path) -> pathlib.Path:
@@ -151,9 +159,8 @@ class _Finder(importlib.abc.MetaPathFinder, importlib.abc.Loader):
             # Mark every module as a package, so that `from module import missing` also reaches this finder.
             return importlib.machinery.ModuleSpec(name, self, origin=str(_main_file(source)), is_package=True)
         if gpu:
-            gpu.findings.warn("missing_stand_in",
-                              f"{name} has no stand-in, so its import failed; if your cluster's release of {package} "
-                              "has it, the script takes another path there")
+            _warn(f"{name} has no stand-in, so its import failed; if your cluster's release of {package} has it, the "
+                  "script takes another path there")
         return None
 
     def exec_module(self, module: Any) -> None:

@@ -24,7 +24,7 @@ class CrossEntropyLoss(torch.nn.Module):
         return losses.sum() if self.reduction == "sum" else losses
 
     def forward(self, input: Tensor, target: Tensor, precomputed_lse: Tensor = None) -> Any:
-        losses, z_losses = cross_entropy_loss(input, target, inplace_backward=self.inplace_backward,
-                                              process_group=self.process_group)
+        losses, z_losses = cross_entropy_loss(input, target, precomputed_lse, self.label_smoothing, self.logit_scale,
+                                              inplace_backward=self.inplace_backward, process_group=self.process_group)
         loss = self._reduced(losses, target)
         return (loss, self._reduced(z_losses, target)) if self.return_z_loss else loss

@@ -12,8 +12,8 @@ Tensor = Any
 def dropout_add_layer_norm(x0: Tensor, residual: Tensor, weight: Tensor, bias: Tensor, dropout_p: float, epsilon: float,
                            rowscale: Tensor = None, layerscale: Tensor = None, prenorm: bool = False,
                            residual_in_fp32: bool = False, return_dropout_mask: bool = False) -> Any:
-    return fused_norm(x0, residual, weight, bias, dropout_p, prenorm, residual_in_fp32, True, layerscale=layerscale,
-                      return_dropout_mask=return_dropout_mask)
+    return fused_norm(x0, residual, weight, bias, dropout_p, prenorm, residual_in_fp32, rowscale, False,
+                      layerscale=layerscale, return_dropout_mask=return_dropout_mask)
 
 
 def layer_norm(x: Tensor, weight: Tensor, bias: Tensor, epsilon: float) -> Tensor:

@@ -14,7 +14,7 @@ def layer_norm_fn(x: Tensor, weight: Tensor, bias: Tensor, residual: Tensor = No
                   rowscale: Tensor = None, prenorm: bool = False, residual_in_fp32: bool = False,
                   zero_centered_weight: bool = False, is_rms_norm: bool = False, return_dropout_mask: bool = False,
                   out_dtype: Any = None, out: Tensor = None, residual_out: Tensor = None) -> Any:
-    return fused_norm(x, residual, weight, bias, dropout_p, prenorm, residual_in_fp32, False, out_dtype, x1=x1,
+    return fused_norm(x, residual, weight, bias, dropout_p, prenorm, residual_in_fp32, rowscale, True, out_dtype, x1=x1,
                       weight1=weight1, return_dropout_mask=return_dropout_mask, out=out, residual_out=residual_out)
 
 
