@@ -8,6 +8,8 @@ import torch
 from xformers.ops.fmha import cutlass, flash
 from xformers.ops.fmha.attn_bias import AttentionBias, BlockDiagonalMask, LowerTriangularMask  # noqa: F401
 
+from stepcast_capture.stand_in import ignore_option
+
 Tensor = Any
 aten = torch.ops.aten
 MemoryEfficientAttentionCutlassOp = (cutlass.FwOp, cutlass.BwOp)
@@ -29,24 +31,34 @@ def _has_flash(q: Tensor, v: Tensor) -> bool:
         torch.cuda.get_device_capability() >= (8, 0)
 
 
+def _with_one_head_dimension(x: Tensor) -> Tensor:
+    """Reshapes single-head (3-D) and grouped-head (5-D) inputs. Expanded keys and values are not copied."""
+    return x.unsqueeze(2) if x.dim() == 3 else x[:, :, :, 0] if x.stride(3) == 0 else x.flatten(2, 3)
+
+
 def memory_efficient_attention(query: Tensor, key: Tensor, value: Tensor, attn_bias: Any = None, p: float = 0.0,
                                scale: float | None = None, *, op: Any = None, output_dtype: Any = None) -> Tensor:
-    if query.dim() != 4:  # Reshape single-head (3-D) and grouped-head (5-D) inputs to [batch, tokens, heads, head_dim].
-        q, k, v = (each.unsqueeze(2) if each.dim() == 3 else each.flatten(2, 3) for each in (query, key, value))
+    if query.dim() != 4:
+        q, k, v = map(_with_one_head_dimension, (query, key, value))
         if isinstance(attn_bias, torch.Tensor):
             attn_bias = attn_bias.unsqueeze(1) if query.dim() == 3 else attn_bias.flatten(1, 2)
         return memory_efficient_attention(q, k, v, attn_bias, p, scale, op=op).reshape(*query.shape[:-1], -1)
     mask = attn_bias if isinstance(attn_bias, AttentionBias) else AttentionBias()
     bias = attn_bias if isinstance(attn_bias, torch.Tensor) else mask._bias
     window = {"window_size_left": mask._window_size - 1, "window_size_right": 0} if mask._window_size else {}
-    if isinstance(mask, BlockDiagonalMask):
+    uses_flash = bias is None and _has_flash(query, value) and not (op and op[0] is cutlass.FwOp)
+    # On Hopper, xFormers prefers FlashAttention-3, which has no dropout and needs heads of at least 64 elements.
+    ignore_option("the FlashAttention-3 that xFormers selects on this GPU", uses_flash and not (p or op and op[0]) and
+                  query.shape[-1] >= 64 and torch.cuda.get_device_capability() == (9, 0), "be faster")
+    # PyTorch's memory-efficient operator takes neither packed sequences nor a window, so those use FlashAttention.
+    is_packed = isinstance(mask, BlockDiagonalMask)
+    ignore_option("xFormers' CUTLASS kernel with packed sequences or a window",
+                  not uses_flash and (is_packed or window), "be slower")
+    if is_packed:
         return _packed_attention(query, key, value, mask, p, window)
-    # With a sliding window, use FlashAttention even if it would not be selected otherwise, because PyTorch's
-    # memory-efficient operator has no window argument.
-    uses_flash = window or _has_flash(query, value) and not (op and op[0] is cutlass.FwOp)
     if mask.is_causal and query.shape[1] != key.shape[1]:  # Only FlashAttention's diagonal ends at the bottom right.
         uses_flash = not isinstance(mask, LowerTriangularMask)
-    if bias is None and uses_flash:
+    if bias is None and (uses_flash or window):
         return aten._flash_attention_forward(query, key, value, None, None, query.shape[1], key.shape[1], p,
                                              mask.is_causal, False, scale=scale, **window)[0]
     q, k, v = (each.transpose(1, 2) for each in (query, key, value))
