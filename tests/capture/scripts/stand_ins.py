@@ -46,8 +46,8 @@ class Model(torch.nn.Module):
 
 
 def state_of(new_optimizer: Any) -> dict[str, Any]:
-    """Returns the state of a bf16 weight after a step, which must call its closure once."""
-    weight = torch.nn.Parameter(torch.empty(128, 128, device="cuda", dtype=torch.bfloat16))
+    """Returns the state of an fp16 weight after a step, which must call its closure once."""
+    weight = torch.nn.Parameter(torch.empty(128, 128, device="cuda", dtype=torch.float16))
     weight.grad = torch.empty_like(weight)
     optimizer, losses = new_optimizer([weight], 0.1), ["loss"]
     assert optimizer.step(losses.pop) == "loss"
@@ -56,7 +56,7 @@ def state_of(new_optimizer: Any) -> dict[str, Any]:
 
 def check_state() -> None:
     assert state_of(FusedAdam)["exp_avg"].dtype == torch.float32
-    assert state_of(FusedLAMB)["exp_avg"].dtype == state_of(FusedSGD)["momentum_buffer"].dtype == torch.bfloat16
+    assert state_of(FusedLAMB)["exp_avg"].dtype == state_of(FusedSGD)["momentum_buffer"].dtype == torch.float16
     state = state_of(bnb.optim.PagedAdamW8bit)
     assert (state["state2"].dtype, state["absmax2"].shape) == (torch.uint8, (64,))
     assert state_of(bnb.optim.AdEMAMix)["state1"].shape == (2, 128, 128)

@@ -14,10 +14,12 @@ Tensor = Any
 
 def _norm(kernel: Any, x: Tensor, shape: Any, weights: list[Tensor], eps: float) -> Tensor:
     """Runs the norm `kernel` in the dtype that Apex would use. Under autocast, Apex uses the 16-bit dtype, whereas
-    PyTorch's norms would return fp32."""
-    dtype = torch.get_autocast_dtype("cuda") if torch.is_autocast_enabled("cuda") else (*weights, x)[0].dtype
+    PyTorch's norms would return fp32. Otherwise it saves `x` as it is, and returns the dtype of the weights."""
+    is_autocast = torch.is_autocast_enabled("cuda")
+    dtype = torch.get_autocast_dtype("cuda") if is_autocast else x.dtype
     with torch.autocast("cuda", enabled=False):
-        return kernel(x.to(dtype), shape, *[each.to(dtype) for each in weights], eps=eps)
+        y = kernel(x.to(dtype), shape, *[each.to(dtype) for each in weights], eps=eps)
+    return y if is_autocast else y.to((*weights, x)[0].dtype)
 
 
 def fused_layer_norm_affine(input: Tensor, weight: Tensor, bias: Tensor, normalized_shape: Any, eps: float = 1e-6,
@@ -47,6 +49,7 @@ class _Norm(torch.nn.Module):
     """The base of Apex's norms. It does not derive from torch.nn.LayerNorm, since scripts test for that class when they
     group or wrap their modules."""
     _has_bias: bool
+    _is_mixed = False
 
     def __init__(self, normalized_shape: Any, eps: float = 1e-5, elementwise_affine: bool = True,
                  memory_efficient: bool = False) -> None:
@@ -71,6 +74,11 @@ class _Norm(torch.nn.Module):
 
     def forward(self, input: Tensor) -> Tensor:
         kernel = functional.layer_norm if self._has_bias else functional.rms_norm
+        if torch.compiler.is_compiling() and not self._is_mixed:  # Apex then uses PyTorch's operators, without casts.
+            if self._has_bias:
+                return kernel(input, self.normalized_shape, *self._weights(), eps=self.eps)
+            y = kernel(input.float(), self.normalized_shape, eps=self.eps)
+            return y.to(self.weight.dtype) * self.weight if self.elementwise_affine else y
         return _norm(kernel, input, self.normalized_shape, self._weights(), self.eps)
 
 
@@ -83,12 +91,16 @@ class FusedRMSNorm(_Norm):
 
 
 class MixedFusedLayerNorm(FusedLayerNorm):
+    _is_mixed = True
+
     def __init__(self, normalized_shape: Any, eps: float = 1e-5, *, memory_efficient: bool = False,
                  **kwargs: Any) -> None:
         super().__init__(normalized_shape, eps, True, memory_efficient)
 
 
 class MixedFusedRMSNorm(FusedRMSNorm):
+    _is_mixed = True
+
     def __init__(self, normalized_shape: Any, eps: float = 1e-5, *, memory_efficient: bool = False,
                  **kwargs: Any) -> None:
         super().__init__(normalized_shape, eps, True, memory_efficient)

@@ -14,6 +14,7 @@ Tensor = Any
 class _Fused(torch.optim.Optimizer):
     _moments: tuple[str, ...] = ("exp_avg", "exp_avg_sq")
     _moment_dtype: Any = None  # the dtype of the optimizer state; None uses each weight's dtype
+    _skipped_dtype: Any = None  # Weights of this dtype get no state and no update.
 
     def zero_grad(self) -> None:
         super().zero_grad()
@@ -32,7 +33,7 @@ class _Fused(torch.optim.Optimizer):
         for group in self.param_groups:
             group["step"] = group.get("step", 0) + 1
             trained = [weight for weight in group["params"] if weight.grad is not None]
-            for dtype in dict.fromkeys(weight.dtype for weight in trained):
+            for dtype in dict.fromkeys(weight.dtype for weight in trained if weight.dtype != self._skipped_dtype):
                 weights = [weight for weight in trained if weight.dtype == dtype]
                 self._launch(weights, [weight.grad for weight in weights],
                              [tensor for weight in weights for tensor in self._state_of(weight)])
@@ -77,6 +78,8 @@ class FusedLAMB(_Fused):
     def _launch(self, weights: list[Tensor], gradients: list[Tensor], state: list[Tensor]) -> None:
         """Records LAMB's two stages. The first stage overwrites the gradients with the updates. The second scales them
         by the trust ratios."""
+        if weights[0].dtype == torch.bfloat16:
+            raise RuntimeError("Apex's FusedLAMB takes only fp16 and fp32 weights, but these are bf16")
         with torch.no_grad():
             for tensors in (gradients, weights):
                 torch._foreach_norm(tensors)
@@ -87,6 +90,7 @@ class FusedLAMB(_Fused):
 
 class FusedSGD(_Fused):
     _moments = ("momentum_buffer",)
+    _skipped_dtype = torch.bfloat16
 
     def __init__(self, params: Any, lr: Any = None, momentum: float = 0, dampening: float = 0, weight_decay: float = 0,
                  nesterov: bool = False, wd_after_momentum: bool = False, materialize_master_grads: bool = True,
