@@ -32,6 +32,10 @@ if LIBRARY == "bitsandbytes":
     for adapter in (module for name, module in model.named_modules() if "lora_" in name):
         adapter.float()  # Older releases of PEFT give adapters the dtype of their base layer.
     new_optimizer = bitsandbytes.optim.AdamW8bit
+if LIBRARY in ("int8", "bitsandbytes"):  # DoRA needs the whole matrix.
+    matrix = peft.utils.integrations.dequantize_module_weight(model.model.model.layers[0].mlp.up_proj)
+    assert matrix.shape == (1024, 256) and matrix.is_floating_point()
+    del matrix
 if LIBRARY == "flash_attn":
     from apex.optimizers import FusedAdam as new_optimizer
     from liger_kernel.transformers import AutoLigerKernelForCausalLM, apply_liger_kernel_to_llama

@@ -127,6 +127,7 @@ def _quantize(model: Any, config: Any) -> None:
             else:
                 quantized = Linear4bit(*sizes, config.bnb_4bit_compute_dtype, config.bnb_4bit_use_double_quant,
                                        config.bnb_4bit_quant_type, config.bnb_4bit_quant_storage)
+                quantized.quant_state.dtype = layer.weight.dtype
             model.set_submodule(path, quantized)
     torch.nn.Module.cuda(model)
     vars(model).update(is_quantized=True, quantization_method=config.quant_method, hf_quantizer=quantizer)

@@ -32,16 +32,24 @@ class Params4bit(metaclass=_HasQuantState):
 
 class _Product4bit(torch.autograd.Function):
     @staticmethod
-    def forward(context: Any, x: Tensor, layer: Linear4bit) -> Tensor:
+    def forward(context: Any, x: Tensor, bias: Tensor, layer: Linear4bit) -> Tensor:
         context.layer = layer
-        return torch.nn.functional.linear(x, layer.dequantized(x.dtype))
+        return torch.nn.functional.linear(x, layer.dequantize().to(x.dtype), bias)
 
     @staticmethod
-    def backward(context: Any, gradient: Tensor) -> tuple[Tensor, None]:
-        return gradient @ context.layer.dequantized(gradient.dtype), None
+    def backward(context: Any, gradient: Tensor) -> tuple[Tensor, Tensor, None]:
+        return (gradient @ context.layer.dequantize().to(gradient.dtype) if context.needs_input_grad[0] else None,
+                gradient.flatten(0, -2).sum(0) if context.needs_input_grad[1] else None, None)
 
 
-class Linear4bit(torch.nn.Linear):
+class _Quantized(torch.nn.Linear):
+    @property
+    def W_q(self) -> Tensor:
+        """Makes PEFT call dequantize(), as for DoRA. It would otherwise look for a weight of the class Params4bit."""
+        return self.weight
+
+
+class Linear4bit(_Quantized):
     def __init__(self, input_features: int, output_features: int, bias: bool = True, compute_dtype: Any = None,
                  compress_statistics: bool = True, quant_type: str = "fp4", quant_storage: Any = torch.uint8,
                  device: Any = None) -> None:
@@ -60,7 +68,7 @@ class Linear4bit(torch.nn.Linear):
         if bias:
             self.bias = torch.nn.Parameter(torch.empty(output_features, device=device), False)
 
-    def dequantized(self, dtype: Any) -> Tensor:
+    def dequantize(self, out: Tensor = None) -> Tensor:
         scales = self.scales
         if self.compress_statistics:
             scales = torch.empty_like(self.scales, dtype=torch.float32)
@@ -68,13 +76,13 @@ class Linear4bit(torch.nn.Linear):
             # Double quantization stores the scales minus their mean. This addition records the kernel that restores the
             # mean.
             scales += 0.0
-        weight = scales.new_empty(self.out_features, self.in_features, dtype=dtype)
+        weight = scales.new_empty(self.quant_state.shape, dtype=self.quant_state.dtype) if out is None else out
         launch("bitsandbytes.dequantize_4bit", [self.weight, scales], [weight])
         return weight
 
     def forward(self, x: Tensor) -> Tensor:
-        y = _Product4bit.apply(x.to(self.compute_dtype or x.dtype), self)
-        return (y if self.bias is None else y + self.bias.to(y.dtype)).to(x.dtype)
+        dtype = self.compute_dtype or x.dtype
+        return _Product4bit.apply(x.to(dtype), None if self.bias is None else self.bias.to(dtype), self).to(x.dtype)
 
 
 class LinearFP4(Linear4bit):
@@ -127,7 +135,7 @@ class _Product8bit(torch.autograd.Function):
                 gradient.reshape(-1, layer.out_features).sum(0) if context.needs_input_grad[1] else None, None)
 
 
-class Linear8bitLt(torch.nn.Linear):
+class Linear8bitLt(_Quantized):
     def __init__(self, input_features: int, output_features: int, bias: bool = True, has_fp16_weights: bool = True,
                  threshold: float = 0.0, index: Any = None, device: Any = None) -> None:
         if has_fp16_weights:
@@ -143,6 +151,9 @@ class Linear8bitLt(torch.nn.Linear):
 
     def dequantized(self, codes: Tensor, dtype: Any) -> Tensor:
         return codes.to(dtype).mul_(self.scales / 127)
+
+    def dequantize(self) -> Tensor:
+        return self.dequantized(self.weight, torch.float32)
 
     def forward(self, x: Tensor) -> Tensor:
         return _Product8bit.apply(x, self.bias, self)

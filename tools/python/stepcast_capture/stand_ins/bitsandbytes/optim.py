@@ -73,10 +73,13 @@ class _Optimizer(torch.optim.Optimizer):
         # The dequantization table for each state tensor (1 or 2), shared by all weights.
         self._maps: dict[int, Tensor] = {}
 
-    def _new_state(self, weight: Tensor) -> dict[str, Any]:
+    def _settings(self, weight: Tensor) -> dict[str, Any]:
         settings = {**vars(self.args), **self.mng.pid2config.get(id(weight), {})}
         for module, name, config in self.mng.module_weight_config_triple:
             settings.update(config if getattr(module, name) is weight else {})
+        return settings
+
+    def _new_state(self, weight: Tensor, settings: dict[str, Any]) -> dict[str, Any]:
         is_quantized = settings["optim_bits"] == 8 and weight.numel() >= settings["min_8bit_size"]
         state: dict[str, Any] = {"step": 0}
         for index, count in enumerate(self._moments, 1):
@@ -96,11 +99,16 @@ class _Optimizer(torch.optim.Optimizer):
         with torch.enable_grad():
             loss = None if closure is None else closure()
         for weight in (weight for group in self.param_groups for weight in group["params"] if weight.grad is not None):
-            state = self.state[weight]
+            state, settings = self.state[weight], self._settings(weight)
             if not state:
-                state.update(self._new_state(weight))
+                state.update(self._new_state(weight, settings))
             state["step"] += 1
             moments = [tensor for key, tensor in state.items() if key.startswith(("state", "absmax"))]
+            # The norm of the gradient needs a separate pass, and so does the norm or the maximum of the update.
+            if settings.get("percentile_clipping", 100) < 100:
+                launch("bitsandbytes.optimizer_update", [weight.grad], [weight.new_empty(1)])
+            if settings.get("max_unorm") or "max1" in state:
+                launch("bitsandbytes.optimizer_update", [weight.grad, *moments], [weight.new_empty(1)])
             launch("bitsandbytes.optimizer_update", [weight, weight.grad, *moments], [weight, *moments])
             torch.cuda.synchronize()
         return loss
