@@ -26,6 +26,7 @@ output = llama(tokens, labels=tokens, output_hidden_states=True)
 assert output.logits is None and len(output.hidden_states) == 2  # The embeddings and one layer.
 assert llama(tokens, labels=tokens, return_dict=False)[1] is None
 assert llama(tokens, labels=tokens, skip_logits=False).logits.shape == (2, 16, 512)
+assert llama(tokens, shift_labels=tokens, skip_logits=False).loss.requires_grad
 assert patched("mixtral")(tokens, labels=tokens, output_router_logits=True).aux_loss.requires_grad
 
 other = copy.deepcopy(llama)

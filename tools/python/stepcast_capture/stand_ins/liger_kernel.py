@@ -115,7 +115,7 @@ def _with_fused_loss(model: Any, *args: Any, labels: Tensor = None, skip_logits:
     shifted = options.pop("shift_labels", None)
     targets = labels if shifted is None else shifted
     if targets is None or not (model.training if skip_logits is None else skip_logits):
-        return type(model).forward(model, *args, labels=labels, **options)
+        return type(model).forward(model, *args, labels=targets, **options)
     returns_tuple = options.pop("return_dict", None) is False
     model.lm_head.forward = lambda hidden: hidden
     output = type(model).forward(model, *args, **options)
