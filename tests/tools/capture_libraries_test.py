@@ -168,6 +168,9 @@ class StandIns(InAFolder):
         self.assertAlmostEqual(report["stages"][0]["at_peak"]["optimizer_state_bytes"], 8 * report["parameters"],
                                delta=20_000)
 
+    def test_arguments_are_followed_or_cause_a_warning(self) -> None:
+        self.assertIn("\nall checks passed\n", self.capture("stand_in_arguments.py", 1, "--with", PACKAGES).done.stderr)
+
     def test_what_a_stand_in_lacks_is_named(self) -> None:
         self.assert_refused(self.capture("stand_ins.py uncovered", 1, "--with", PACKAGES), 6,
                             "flash_attn.ops.fused_dense.FusedDense has no stand-in")
