@@ -111,8 +111,6 @@ TEST(NcclTopology, SaysWhereAndWhatIsWrong) {
       {" sm=\"70\"", "", "x:5: system.cpu.pci.pci.gpu.sm: missing"},
       {"count=\"1\"", "count=\"0\"", "nvlink.count = \"0\" must be a whole number of 1 to 1024"},
       {"count=\"1\"", "count=\"99999999999999999999\"", "must be a whole number of 1 to 1024"},
-      {"target=\"0000:07:00.0\"", "target=\"0000:06:00.0\"", "must be the busid of another GPU"},
-      {"target=\"0000:07:00.0\"", "target=\"ffff:07:00.0\"", "must be the busid of another GPU"},
       {"tclass=\"0x030200\"", "tclass=\"0x068000\"", "NVLinks to NVSwitches and between GPUs"},
       {"tclass=\"0x030200\"", "tclass=\"banana\"", "nvlink.tclass = \"banana\" is unknown"},
       {"busid=\"0000:07:00.0\"", "busid=\"0000:06:00.0\"", "appears twice"},
@@ -134,6 +132,18 @@ TEST(NcclTopology, SaysWhereAndWhatIsWrong) {
     }();
     EXPECT_NE(message.find(breakage.message), std::string::npos)
         << breakage.what << " -> " << breakage.by << ": " << message;
+  }
+}
+
+// Azure's NC A100 v4 names a GPU as its own peer, and a job on some GPUs lacks the others. Either
+// way, the hybrid cube mesh loses one of its 16 pairs.
+TEST(NcclTopology, NvlinksWithoutAPeerAreLeftOut) {
+  for (const char* target : {"target=\"0000:06:00.0\"", "target=\"ffff:07:00.0\""}) {
+    const NodeSketch sketch =
+        read_nccl_topology(with(sample("dgx1-v100.xml"), "target=\"0000:07:00.0\"", target), "x");
+    EXPECT_EQ(sketch.nvlinks.size(), 15U);
+    EXPECT_EQ(sketch.warnings.at(0).text,
+              "NVLinks that lead to no other GPU of the file are left out at GPU 0");
   }
 }
 

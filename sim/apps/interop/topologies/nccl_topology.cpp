@@ -242,6 +242,9 @@ class NcclReader {
   void read_nvlinks() {
     std::vector<std::int64_t> to_switches(gpus_.size(), 0);
     LinkCounts pairs;
+    // A job may use only some GPUs, and a virtual machine may report a GPU as its own peer. NCCL
+    // uses neither kind of link.
+    std::vector<std::string> without_peer;
     for (const Gpu& gpu : gpus_) add_xgmi_links(gpu, pairs);
     for (const Gpu& gpu : gpus_)
       for (const pugi::xml_node nvlink : gpu.element.children("nvlink")) {
@@ -254,9 +257,7 @@ class NcclReader {
         else if (kind.starts_with("0x03") && peer && *peer != gpu.dev)
           pairs[{gpu.dev, *peer}] += count;
         else if (kind.starts_with("0x03"))
-          xml_.reject(nvlink, "target",
-                      "= \"" + target.substr(0, 40) + "\" must be the busid of another GPU",
-                      problems_);
+          without_peer.push_back("GPU " + std::to_string(gpu.dev));
         else if (!kind.starts_with("0x068001"))
           xml_.reject(
               nvlink, "tclass",
@@ -266,6 +267,9 @@ class NcclReader {
         else
           add_note(assumption_note("no_nvlinks_to_cpu", "NVLinks to the CPU are left out"));
       }
+    without_peer.erase(std::unique(without_peer.begin(), without_peer.end()), without_peer.end());
+    warn_of_names(sketch_.warnings, "one_sided_links",
+                  "NVLinks that lead to no other GPU of the file are left out at ", without_peer);
     if (problems_.empty()) settle_joints(to_switches, pairs);
   }
 
