@@ -81,7 +81,9 @@ constexpr NameRule<KernelClass> kKernelRules[] = {
      "flash* fmha* *attn sdpa *attention bwdkerneldkdv bwdkerneldq bwdkernelfuse bwdpreprocess"},
     {KernelClass::kConvolution, "implicitgemm"},
     {KernelClass::kGemm, "gemmdgrad gemmwgrad wgradgemm"},
-    {KernelClass::kConvolution, "convol* *conv miopen fprop dgrad wgrad winograd igemm"},
+    {KernelClass::kConvolution,
+     "convol* *conv miopen fprop dgrad wgrad winograd igemm scudnn hcudnn s884cudnn h884cudnn "
+     "s1688cudnn s16816cudnn"},
     {KernelClass::kGemm,
      "*gemm gemmk gemmt *gemv gemvx gemvn gemvt cutlass nvjet xmma cijk cublas* matmul splitk "
      "splitkreduce atenmm atenaddmm atenbmm atenbaddbmm atenlinear scaledmm groupedmm"},
@@ -146,7 +148,12 @@ KernelClass class_of_kernel(std::string_view name) {
     return KernelClass::kGemm;
   // Ignore the kernel's parameter list, whose type names could match the wrong rule.
   const std::size_t arguments = name.ends_with(')') ? name.rfind('(') : std::string_view::npos;
-  return meaning_of(name.substr(0, arguments), kKernelRules, KernelClass::kOther);
+  std::string text(name.substr(0, arguments));
+  // FBGEMM is also the library of TorchRec's embedding, permutation and quantization kernels.
+  constexpr std::string_view kLibrary = "fbgemm";
+  for (std::size_t at = 0; (at = text.find(kLibrary, at)) != std::string::npos;)
+    text.replace(at, kLibrary.size(), " ");
+  return meaning_of(text, kKernelRules, KernelClass::kOther);
 }
 
 KernelClass class_named(std::string_view report_class) {
