@@ -152,6 +152,8 @@ class EventReader {
       json_.value(key == "pg_name" ? name : key == "ranks" ? ranks : text_);
     });
     charge(4 * ranks.size() + name.size());
+    // An on-demand trace abbreviates a list of more than 30 ranks, whose members are then unknown.
+    if (ranks.find("...") != std::string::npos) ranks.clear();
     const std::vector<std::int64_t> numbers = integers_in(ranks);
     trace_.process.groups[printable(name)].assign(numbers.begin(), numbers.end());
   }
