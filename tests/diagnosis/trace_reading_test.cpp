@@ -127,6 +127,33 @@ TEST(TraceReading, KernelsOfEarlierStepsDoNotLengthenTheStep) {
   EXPECT_DOUBLE_EQ(diagnosis.measured.compute.value(), 100e-6);
 }
 
+// Kernels from before the profile run until 300, while another stream prefetches a batch. The two
+// traced steps then take 100 us each.
+TEST(TraceReading, APrefetchDoesNotPullEarlierKernelsIntoTheStep) {
+  const auto id = [](int number) { return printed(R"("correlation": %d)", number); };
+  std::string events = complete_event("cuda_runtime", "cudaMemcpyAsync", 1, 1, 1, id(10)) +
+                       complete_event("gpu_memcpy", "Memcpy HtoD", 8, 5, 5, id(10));
+  for (const int old : {0, 1, 2})
+    events += complete_event("kernel", "gemm", 7, 100 * old, 100, id(1 + old));
+  for (const int step : {0, 1})
+    events +=
+        complete_event("user_annotation", printed("ProfilerStep#%d", step), 1, 100 * step, 100) +
+        complete_event("cuda_runtime", "cudaLaunchKernel", 1, 20 + 100 * step, 2, id(11 + step)) +
+        complete_event("kernel", "gemm", 7, 300 + 100 * step, 100, id(11 + step));
+  const Diagnosis diagnosis = diagnose(join_traces({timeline_of_text(trace_with(events))}));
+  EXPECT_DOUBLE_EQ(diagnosis.measured.step_time.value(), 100e-6);
+}
+
+TEST(TraceReading, AnAbbreviatedListOfRanksIsNotTheGroup) {
+  const RankTimeline trace = timeline_of_text(R"({"traceEvents": [
+      {"ph": "X", "cat": "kernel", "name": "ncclDevKernel_AllReduce", "ts": 0, "dur": 9, "args": {
+       "In msg nelems": 8, "Group size": 64, "Process Group Name": "0",
+       "Process Group Ranks": "[0, 1, ..., 63]"}}],
+      "distributedInfo": {"rank": 0, "world_size": 64,
+                          "pg_config": [{"pg_name": "0", "ranks": "[0, 1, ..., 63]"}]}})");
+  EXPECT_EQ(trace.collectives.at(0).ranks.size(), 64U);
+}
+
 // Rank 0 computes for 10 ms and rank 1 for 16. Gloo then takes 2 ms, and the optimizer 1 ms.
 TEST(TraceReading, OnACpuOperatorsComputeAndGlooCommunicates) {
   std::vector<RankTimeline> traces;
@@ -199,6 +226,8 @@ TEST(TraceReading, NamesMatchAsWholeWords) {
       {"aten::mm", kGemm},
       {"sm90_xmma_fprop_implicit_gemm_bf16", kConvolution},
       {"aten::conv2d", kConvolution},
+      {"cudnn_train_volta_scudnn_128x128_stridedB_splitK_medium_nn_v1", kConvolution},
+      {"void fbgemm_gpu::permute_2D_lengths_kernel<int>(int)", kOther},
       {"_ZN5flash16flash_fwd_kernelI", kAttention},
       {"bwd_kernel_dk_dv", kAttention},
       {"bwd_kernel_dq.kd", kAttention},

@@ -15,6 +15,9 @@ namespace stepcast {
 namespace {
 
 constexpr Micros kEndOfTime = std::numeric_limits<Micros>::infinity();
+/// The launch times of ops without a launch event: kUnknownLaunch until order_by_launch() replaces
+/// it, and kBeforeProfile if the op was already queued when the profiler started.
+constexpr Micros kUnknownLaunch = kEndOfTime, kBeforeProfile = -kEndOfTime;
 /// A launch call is considered blocked by a full launch queue if it lasts at least kBlockedLaunch
 /// and its kernel starts at least kQueueDelay after the call returns.
 constexpr Micros kBlockedLaunch = 30, kQueueDelay = 1000;
@@ -124,12 +127,22 @@ class TimelineBuilder {
           op.communicates()
               ? collectives_.add(kernel, has_call ? &trace_.host[context.collective] : nullptr)
               : operators_.add(kernel, context);
-      if (call != nullptr) add_launch(op, trace_.host[call->event]);
+      if (call != nullptr)
+        add_launch(op, trace_.host[call->event]);
+      else if (precedes_all_calls(kernel))
+        op.launch = kBeforeProfile;
     }
   }
 
+  /// Returns whether `kernel` was launched before every traced runtime call. Correlation IDs rise
+  /// with each call, and 0 is no ID.
+  bool precedes_all_calls(const TraceEvent& kernel) const {
+    return kernel.correlation != 0 && !calls_.launches.empty() &&
+           kernel.correlation < trace_.host[calls_.launches.front().event].correlation;
+  }
+
   DeviceOp& add_op(const TraceEvent& event, KernelClass kernel_class) {
-    return ops_.emplace_back(DeviceOp{.launch = -kEndOfTime,
+    return ops_.emplace_back(DeviceOp{.launch = kUnknownLaunch,
                                       .begin = event.begin,
                                       .end = event.end,
                                       .after = {event.track, kNoIndex, kNoIndex},
@@ -170,23 +183,23 @@ class TimelineBuilder {
     std::ranges::stable_sort(ops_, {}, &DeviceOp::begin);
   }
 
-  /// Sorts the ops by launch time. An op without a launch event gets the previous op's launch time.
+  /// Sorts the ops by launch time. An op with kUnknownLaunch gets the previous op's launch time.
   /// If the trace has no launch events at all, an op's start time serves as its launch time
   /// instead, except for a collective that starts right after the previous op on its stream
   /// (DeviceOp::only_queued).
   void order_by_launch() {
     std::map<std::uint32_t, const DeviceOp*> last_of_stream;
-    Micros last = -kEndOfTime;
+    Micros last = kBeforeProfile;
     std::uint32_t position = 0;
     for (DeviceOp& op : ops_) {
       const DeviceOp* const earlier = std::exchange(last_of_stream[op.after[0]], &op);
-      if (op.launch == -kEndOfTime) {
+      if (op.launch == kUnknownLaunch || (op.launch == kBeforeProfile && !timeline_.has_launches)) {
         op.only_queued = !timeline_.has_launches && op.communicates() && earlier != nullptr &&
                          op.begin - earlier->end < kLaunchDelay;
         op.launch = timeline_.has_launches || op.only_queued ? last : op.begin;
       }
       if (earlier != nullptr) op.launch = std::max(op.launch, earlier->launch);
-      last = op.launch;
+      if (op.launch != kBeforeProfile) last = op.launch;
       // Store the position temporarily, as a tie-breaker for the sort. This avoids the extra memory
       // that stable_sort() needs.
       op.after[1] = position++;
@@ -252,9 +265,19 @@ class TimelineBuilder {
     for (; ops_.front().launch < timeline_.host_begin; ops_.pop_front())
       timeline_.begin = std::max(timeline_.begin, ops_.front().end);
     while (ops_.back().launch > timeline_.host_end) ops_.pop_back();
-    for (const DeviceOp& op : ops_)
-      timeline_.begin = std::min(timeline_.begin, std::max(op.begin, timeline_.host_begin));
+    timeline_.begin = std::clamp(main_stream_begin(), timeline_.host_begin, timeline_.begin);
     timeline_.steps_end = timeline_.end = last_end();
+  }
+
+  /// Returns the start of the first op on the stream with the most compute time. Other streams may
+  /// prefetch a batch while this stream still works on the step before.
+  Micros main_stream_begin() const {
+    std::map<std::uint32_t, Micros> compute;
+    for (const DeviceOp& op : ops_) compute[op.after[0]] += op.computes() ? op.duration() : 0;
+    const std::uint32_t stream = std::ranges::max_element(compute, {}, [](const auto& entry) {
+                                   return entry.second;
+                                 })->first;
+    return std::ranges::find(ops_, stream, [](const DeviceOp& op) { return op.after[0]; })->begin;
   }
 
   Micros last_end() const {
