@@ -214,6 +214,23 @@ class Modeled(Imports):
         self.assertTrue(has_temporary("torchtune", ""))
         self.assertFalse(has_temporary("torchtune", "optimizer.foreach=false"))
 
+    def test_torchtune_shards_the_embedding_separately_only_if_it_is_named(self) -> None:
+        self.assertTrue(self.scenario("torchtune")["stack"]["traits"]["embedding_in_root"])
+        named = self.scenario("torchtune", "custom_sharded_layers=[tok_embeddings,output]")
+        self.assertNotIn("embedding_in_root", named["stack"]["traits"])
+
+    def test_torchtune_checkpoints_as_its_recipes_do(self) -> None:
+        lora = "model._component_=torchtune.models.llama3_2.lora_llama3_2_1b model.lora_attn_modules=q_proj"
+        for settings, recompute in (("ac_mode=full ac_option=2", "full"),
+                                    ("ac_mode=selective ac_option=2 enable_activation_checkpointing=true", "none"),
+                                    (f"{lora} ac_mode=full", "none"),
+                                    (f"{lora} ac_mode=full enable_activation_checkpointing=true", "full")):
+            self.assertEqual(self.scenario("torchtune", settings)["plan"]["recompute"], recompute, settings)
+
+    def test_the_adamw_of_bitsandbytes_has_fp32_moments(self) -> None:
+        run = self.scenario("torchtune", "optimizer._component_=bitsandbytes.optim.AdamW")
+        self.assertEqual(run["training"]["moment_dtype"], "fp32")
+
     def test_verl_recomputes_the_layers_and_modules_that_megatron_is_given(self) -> None:
         def recompute(*settings: str) -> str:
             prefix = " +actor_rollout_ref.actor.megatron.override_transformer_config.recompute_"

@@ -82,18 +82,43 @@ void read_commented_command(const Config& config, FineTune& tune) {
               {{"num_gpus", std::to_string(gpus)}}, "--gpus");
 }
 
+bool is_single_device_file(const Config& config) {
+  return config.file().find("single_device", config.file().rfind('/') + 1) != std::string::npos;
+}
+
+bool has_preference_loss(Config& config) {
+  return is_listed(config.word("loss._component_"), "*.DPOLoss *.RSOLoss");
+}
+
+/// Reads activation checkpointing. Only the distributed recipes for full fine-tuning and QAT read
+/// ac_mode, and they checkpoint nothing if enable_activation_checkpointing is set too.
+void read_torchtune_checkpointing(Config& config, FineTune& tune) {
+  Plan& plan = tune.run.plan;
+  config.require_one_of("ac_mode", "full selective none");
+  const std::string mode = config.word("ac_mode");
+  const bool enabled = config.on("enable_activation_checkpointing");
+  if (mode.empty() || tune.has_adapters() || has_preference_loss(config) ||
+      is_single_device_file(config)) {
+    if (enabled) plan.recompute = Recompute::kFull;
+    if (!mode.empty()) leave_out_beside_step(tune.run.left_out, "ac_mode: this recipe ignores it");
+  } else if (enabled) {
+    leave_out_beside_step(tune.run.left_out,
+                          "enable_activation_checkpointing, ac_mode: with both, torchtune's "
+                          "distributed recipes checkpoint no layer; remove one of them");
+  } else if (mode == "full") {
+    plan.recompute = Recompute::kFull;
+  } else if (mode == "selective") {
+    plan.recompute = Recompute::kEvery;
+    plan.recompute_detail.layers = config.size("ac_option");
+  }
+}
+
 void read_torchtune_plan(Config& config, FineTune& tune) {
   FrameworkRun& run = tune.run;
   Plan& plan = run.plan;
   plan.micro_batch_size = config.size("batch_size");
   run.microbatches = config.count("gradient_accumulation_steps", 1);
-  config.require_one_of("ac_mode", "full selective none");
-  if (config.on("enable_activation_checkpointing") || config.word("ac_mode") == "full") {
-    plan.recompute = Recompute::kFull;
-  } else if (config.word("ac_mode") == "selective") {
-    plan.recompute = Recompute::kEvery;
-    plan.recompute_detail.layers = config.size("ac_option");
-  }
+  read_torchtune_checkpointing(config, tune);
   plan.replicas.offload_activations = config.on("enable_activation_offloading");
   plan.tp = config.count("tensor_parallel_dim", 1);
   plan.sequence_parallel = plan.tp > 1;
@@ -106,8 +131,7 @@ void read_torchtune_plan(Config& config, FineTune& tune) {
     run.num_gpus = config.size("data_parallel_shard_dim") * run.shard_groups * plan.tp * plan.cp;
   else
     read_commented_command(config, tune);
-  if (run.num_gpus == 0 && tune.options.num_gpus == 0 &&
-      config.file().find("single_device", config.file().rfind('/') + 1) != std::string::npos) {
+  if (run.num_gpus == 0 && tune.options.num_gpus == 0 && is_single_device_file(config)) {
     run.num_gpus = 1;
     tune.assume(kGpuCountCode, "the run has 1 GPU, as the file's name says; --gpus changes that",
                 {{"num_gpus", "1"}}, "--gpus");
@@ -119,6 +143,12 @@ void read_torchtune_plan(Config& config, FineTune& tune) {
   if (tune.num_gpus() == 1 && !offloads) return;
   plan.zero_stage = 3;
   plan.replicas.reshard_after_forward = reshards;
+  // shard_model() leaves the embedding and the head in the root unit, which stays gathered, unless
+  // custom_sharded_layers names them. The stack assumes that it does.
+  if (std::ranges::none_of(config.words("custom_sharded_layers"), [](const std::string& name) {
+        return name.ends_with("tok_embeddings");
+      }))
+    run.traits.emplace_back("embedding_in_root", true);
   if (offloads) plan.replicas.offload = Offload::kWeights;
 }
 
@@ -140,7 +170,9 @@ void read_torchtune_numbers(Config& config, FineTune& tune) {
       config.on("optimizer.foreach", true))
     tune.run.traits.emplace_back("foreach_optimizer", true);
   if (config.is_used("clip_grad_norm")) tune.run.traits.emplace_back("grad_norm_clip", true);
-  if (optimizer.ends_with("PagedAdamW")) training.formats.moments = StateDtype::kFp32;
+  // The 32-bit optimizers of bitsandbytes have fp32 moments, whatever the dtype of the weights.
+  if (is_listed(optimizer, "*.PagedAdamW bitsandbytes.*.AdamW bitsandbytes.*.Adam"))
+    training.formats.moments = StateDtype::kFp32;
   if (optimizer.ends_with("CPUOffloadOptimizer"))
     tune.run.plan.replicas.offload = Offload::kOptimizer;
   if (config.has("quantizer._component_"))
@@ -179,7 +211,7 @@ void read_torchtune(Config& config, FineTune& tune) {
   run.epochs = config.number("epochs", 1);
   tune.max_steps_per_epoch = config.count("max_steps_per_epoch", 0);
   const Loss loss = config.choice("loss._component_", kTorchtuneLosses, ".crossentropyloss");
-  if (is_listed(config.word("loss._component_"), "*.DPOLoss *.RSOLoss"))
+  if (has_preference_loss(config))
     use_dpo({.beta = config.number("loss.beta", 0.1)}, tune);
   else
     run.training.loss = loss;
