@@ -89,12 +89,13 @@ void read_nemo_gradients(Config& config, FrameworkRun& run) {
       config.first_of(run.plan.zero_stage > 1 ? "model.fsdp_grad_reduce_dtype"
                                               : "model.optim.grad_sync_dtype model.optim.dtype");
   bool in_fp32 = config.has("model.optim.name") && config.choice(dtype, kIsFp32Gradient, "fp32");
-  for (const char* key : {"ddp.grad_reduce_in_fp32", "mixed_precision.grad_reduce_in_fp32"})
-    in_fp32 = config.on(key, in_fp32);
-  // A preset of Megatron Bridge overwrites the value in the section ddp.
+  in_fp32 = config.on("ddp.grad_reduce_in_fp32", in_fp32);
+  // Megatron Bridge's mixed_precision, a preset or a section, overwrites the value in ddp.
   const Dtype precision = run.training.precision;
   if (config.is_used("mixed_precision"))
     in_fp32 = config.on("mixed_precision.grad_reduce_in_fp32", precision != Dtype::kFp16);
+  else if (config.has_below("mixed_precision."))
+    in_fp32 = config.on("mixed_precision.grad_reduce_in_fp32", true);
   // The stacks default to 16-bit gradients, and training.gradient_dtype requires bf16 weights.
   if (in_fp32 && precision == Dtype::kFp16)
     run.choices.emplace_back("gradients", "fp32");

@@ -41,6 +41,13 @@ constexpr std::string_view kCoreValues =
 constexpr std::string_view kCoreLists =
     "window_size window_attn_skip_freq rampup_batch_size hierarchical_context_parallel_sizes "
     "recompute_modules cuda_graph_scope cuda_graph_modules moe_layer_freq offload_modules";
+/// The fields that a mixed-precision preset of Megatron Bridge overwrites in all other sections.
+constexpr std::string_view kPresetFields =
+    "bf16 fp16 fp8_recipe fp8_param_gather fp4_param_gather reuse_grad_buf_for_mxfp8_param_ag "
+    "first_last_layers_bf16 num_layers_at_*_in_bf16";
+/// The fields that NeMo 1 overwrites with keys of its own (build_transformer_config).
+constexpr std::string_view kFieldsThatNemoIgnores =
+    "recompute_granularity recompute_method recompute_num_layers tp_comm_overlap add_qkv_bias";
 
 /// Maps a setting to a Megatron-LM flag with a different name. If several rows of kRenamedSettings
 /// set the same flag, the last one wins.
@@ -115,14 +122,16 @@ constexpr ValueRow<std::string_view> kBridgeRecipes[] = {
     {"none", ""},
     {"bf16_mixed bf16-mixed", "--bf16"},
     {"fp16_mixed fp16-mixed", "--fp16"},
-    {"bf16_with_fp8_delayed_scaling_mixed",
+    {"bf16_with_fp8_delayed_scaling_mixed bf16-with-fp8-delayed-scaling-mixed",
      "--bf16 --fp8-format=hybrid --fp8-recipe=delayed --fp8-param-gather"},
-    {"bf16_with_fp8_current_scaling_mixed",
+    {"bf16_with_fp8_current_scaling_mixed bf16-with-fp8-current-scaling-mixed",
      "--bf16 --fp8-format=hybrid --fp8-recipe=tensorwise --fp8-param-gather "
      "--first-last-layers-bf16"},
-    {"bf16_with_fp8_subchannel_scaling_mixed", "--bf16 --fp8-format=hybrid --fp8-recipe=blockwise"},
-    {"bf16_with_mxfp8_mixed", "--bf16 --fp8-format=e4m3 --fp8-recipe=mxfp8 --fp8-param-gather"},
-    {"bf16_with_nvfp4_mixed", "--bf16 --fp4-format=e2m1 --fp4-param-gather"}};
+    {"bf16_with_fp8_subchannel_scaling_mixed bf16-with-fp8-subchannel-scaling-mixed",
+     "--bf16 --fp8-format=hybrid --fp8-recipe=blockwise"},
+    {"bf16_with_mxfp8_mixed bf16-with-mxfp8-mixed",
+     "--bf16 --fp8-format=e4m3 --fp8-recipe=mxfp8 --fp8-param-gather"},
+    {"bf16_with_nvfp4_mixed bf16-with-nvfp4-mixed", "--bf16 --fp4-format=e2m1 --fp4-param-gather"}};
 constexpr ValueRow<std::string_view> kGatedFunctions[] = {{"*silu", "--glu-activation=swiglu"},
                                                           {"*gelu", "--glu-activation=geglu"},
                                                           {"*.relu", "--glu-activation=reglu"}};
@@ -151,8 +160,10 @@ class NemoTranslator {
   }
   void add_core_field(const Flag& setting, std::string_view section);
   void add_renamed();
+  void add_precision();
   void add_layout();
   void add_overlaps();
+  void add_data_parallel_defaults();
   /// Adds the flags that depend on several settings.
   void add_combined(const FrameworkOptions& options);
 
@@ -182,6 +193,13 @@ void NemoTranslator::add_core_field(const Flag& setting, std::string_view sectio
   // A saved config stores a dtype as an object whose "_target_" holds the dtype's name. Strip
   // "._target_" to get the field name.
   if (field.ends_with("_dtype._target_")) field.erase(field.find('.'));
+  // The key stays unread, so that the key table names it.
+  if (is_listed(field, kFieldsThatNemoIgnores) && config_.has("model.encoder_seq_length")) return;
+  if (is_listed(field, kPresetFields) && section != "mixed_precision." &&
+      config_.is_used("mixed_precision")) {
+    config_.find(setting.name);  // Marks the key as read.
+    return;
+  }
   const std::string flag = flag_of_field(field);
   if (is_listed(field, kCoreSwitches)) {
     if (config_.on(setting.name))
@@ -210,17 +228,26 @@ void NemoTranslator::add_renamed() {
     for (const std::string& setting : split_at(settings, " "))
       if (config_.on(setting, !value) == value) add_flags(setting, flag);
   add_choice("model.activation", kNemoActivations);
-  add_choice("model.attention_type", kNemoAttentionTypes);
   add_choice("model.optim.name", kNemoOptimizers);
+}
+
+void NemoTranslator::add_precision() {
   add_choice("trainer.precision", kNemoPrecisions);
   add_choice("mixed_precision", kBridgeRecipes);
-  for (const std::string section : {"model.", "mixed_precision."}) {
-    // A preset of Megatron Bridge overwrites the model's formats.
-    const bool has_format = config_.has(config_.first_of("model.fp8 model.fp4"));
-    if (has_format && section == "model." && config_.is_used("mixed_precision")) continue;
-    add_choice(section + "fp8", kFp8Formats);
-    add_choice(section + "fp4", kFp4Formats);
-  }
+  // Megatron Bridge's mixed_precision, a preset or a section, overwrites the model's formats.
+  const bool has_preset = config_.is_used("mixed_precision");
+  const auto add_format = [&](const std::string& name, const auto& table) {
+    const std::string key = "mixed_precision." + name;
+    if (config_.has("model." + name) && !has_preset && !config_.is_null(key))
+      add_choice("model." + name, table);
+    add_choice(key, table);
+  };
+  add_format("fp8", kFp8Formats);
+  add_format("fp4", kFp4Formats);
+  // MixedPrecisionConfig's default recipe differs from Megatron-Core's, which is delayed scaling.
+  if (config_.is_used("mixed_precision.fp8") && !has_preset &&
+      !config_.has("mixed_precision.fp8_recipe"))
+    add_flags("mixed_precision.fp8", "--fp8-recipe=tensorwise");
 }
 
 /// Converts a pipeline layout that lists the modules of each stage into a Megatron-LM layout
@@ -257,15 +284,42 @@ void NemoTranslator::add_overlaps() {
     add_flags(pipeline, "--no-overlap-p2p-communication");
 }
 
+/// Adds the data-parallel defaults of Megatron Bridge that differ from those of Megatron-LM's
+/// flags.
+void NemoTranslator::add_data_parallel_defaults() {
+  if (const char* const key = "ddp.data_parallel_sharding_strategy";
+      !config_.has(config_.first_of(std::string(key) + " model.data_parallel_sharding_strategy")))
+    add_flags(key, "--data-parallel-sharding-strategy=no_shard");
+  // With the distributed optimizer and several replicas, any section comm_overlap overwrites these
+  // fields of ddp, even if it lacks them (CommOverlapConfig._get_optimizer_overlap_cfgs).
+  if (!config_.has_below("comm_overlap.") ||
+      !config_.on(
+          config_.first_of("ddp.use_distributed_optimizer optimizer.use_distributed_optimizer")) ||
+      config_.word("comm_overlap.data_parallel_size") == "1")
+    return;
+  constexpr RenamedSetting kDefaults[] = {
+      {"comm_overlap.overlap_grad_reduce", "--overlap-grad-reduce"},
+      {"comm_overlap.overlap_param_gather", "--overlap-param-gather"},
+      {"comm_overlap.bucket_size", "--ddp-bucket-size=134217728"}};
+  for (const auto& [setting, flag] : kDefaults)
+    if (!config_.has(setting)) add_flags(std::string(setting), flag);
+}
+
 void NemoTranslator::add_combined(const FrameworkOptions& options) {
   // Only BERT configs have these keys, so select the BERT program regardless of the tokenizer.
   if (const std::string key = config_.first_of("model.mcore_bert model.bert_binary_head");
       config_.has(key))
     add_flags(key, std::string(kProgramFlag) + "=pretrain_bert.py");
-  // NeMo sizes the position table of Megatron-Core's GPTModel by the sequence length.
+  // NeMo sizes the position table of Megatron-Core's GPTModel by the sequence length, and passes
+  // attention_type only to its own layers.
   if (const Flag* const core = config_.peek("model.mcore_gpt");
       core && has_neutral_value(*core, "true"))
     add_value("model.encoder_seq_length", "--max-position-embeddings");
+  else
+    add_choice("model.attention_type", kNemoAttentionTypes);
+  // Both frameworks pad only a size that comes from the tokenizer.
+  if (!config_.on("model.should_pad_vocab", !config_.has("model.override_vocab_size")))
+    add_flags("model.should_pad_vocab", "--make-vocab-size-divisible-by=1");
   if (config_.has("model.num_query_groups"))
     add_flags("model.num_query_groups", "--group-query-attention");
   const std::string function =
@@ -307,8 +361,10 @@ FlagList NemoTranslator::translate(const FrameworkOptions& options) && {
     for (const Flag& setting : config_.all())
       if (setting.name.starts_with(section)) add_core_field(setting, section);
   add_renamed();
+  add_precision();
   add_layout();
   add_overlaps();
+  add_data_parallel_defaults();
   add_combined(options);
   config_.raise_problems();
 
