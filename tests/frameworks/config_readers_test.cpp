@@ -243,6 +243,77 @@ TEST(BridgeConfig, RecipesAndOverlapOverrideTheModel) {
   EXPECT_EQ(run.model.ffn_hidden_size, 4 * 256);
 }
 
+// The expected values follow MixedPrecisionConfig and its setup() in Megatron Bridge.
+TEST(BridgeConfig, MixedPrecisionOverwritesTheOtherSections) {
+  const auto training = [](const std::string& more) {
+    return kBridgeConfig.with({}, more).training;
+  };
+  EXPECT_EQ(training("  bf16: true\nmixed_precision: fp16_mixed\n").precision, Dtype::kFp16);
+  EXPECT_EQ(training("  fp8: hybrid\nmixed_precision: {bf16: true, fp8: null}\n").precision,
+            Dtype::kBf16);
+  const NumberFormats preset = training(
+                                   "ddp: {fp8_param_gather: true}\n"
+                                   "mixed_precision: bf16-with-fp8-subchannel-scaling-mixed\n")
+                                   .formats;
+  EXPECT_FALSE(preset.low_precision_gather);
+  const NumberFormats section = training("mixed_precision: {bf16: true, fp8: hybrid}\n").formats;
+  EXPECT_EQ(section.recipe, ScaleRecipe::kCurrent);
+  EXPECT_EQ(section.gradients, StateDtype::kFp32);
+}
+
+// CommOverlapConfig enables both overlaps, with buckets of 128 * 1024 * 1024 elements.
+TEST(BridgeConfig, DataParallelismHasTheDefaultsOfBridge) {
+  Overrides settings = {{"ddp.use_distributed_optimizer", "true"}};
+  EXPECT_FALSE(kBridgeConfig.with(settings).plan.overlap_grad_reduce);
+  settings["comm_overlap.tp_comm_overlap"] = "false";
+  const Plan plan = kBridgeConfig.with(settings).plan;
+  EXPECT_TRUE(plan.overlap_grad_reduce && plan.replicas.overlap_param_gather);
+  EXPECT_EQ(plan.replicas.bucket_elements, 128 << 20);
+  // DistributedDataParallelConfig.data_parallel_sharding_strategy is no_shard by default.
+  settings = {{"dist.use_megatron_fsdp", "true"}};
+  EXPECT_EQ(kBridgeConfig.with(settings).plan.zero_stage, 0);
+  settings["ddp.data_parallel_sharding_strategy"] = "optim_grads_params";
+  EXPECT_EQ(kBridgeConfig.with(settings).plan.zero_stage, 3);
+}
+
+TEST(BridgeConfig, AVocabularyMayStayUnpadded) {
+  const FrameworkRun run =
+      kBridgeConfig.with({{"model.vocab_size", "50257"}, {"model.should_pad_vocab", "false"}});
+  EXPECT_EQ(run.integer_traits, (decltype(run.integer_traits){{"vocab_divisor", 1}}));
+  EXPECT_EQ(kNemoConfig.with({{"model.override_vocab_size", "50258"}}).integer_traits,
+            run.integer_traits);
+}
+
+TEST(NemoConfig, FieldsThatNemoOverwritesAreNamed) {
+  const FrameworkRun run = kNemoConfig.with({{"model.recompute_granularity", "full"},
+                                             {"model.mcore_gpt", "true"},
+                                             {"model.attention_type", "multiquery"}});
+  EXPECT_EQ(run.plan.recompute, Recompute::kNone);
+  EXPECT_EQ(run.model.num_kv_heads, 4);
+  EXPECT_EQ(run.left_out.size(), kNemoConfig.with({}).left_out.size() + 2);
+}
+
+TEST(NanotronConfig, OnlyQwenHasABias) {
+  Overrides settings = {{"model.model_config.attention_bias", "true"}};
+  EXPECT_TRUE(kNanotronConfig.with(settings).model.qkv_bias);
+  settings["model.model_config.is_llama_config"] = "true";
+  EXPECT_FALSE(kNanotronConfig.with(settings).model.qkv_bias);
+}
+
+TEST(NanotronConfig, ClippingMayBeOff) {
+  EXPECT_EQ(kNanotronConfig.with({}, "optimizer: {clip_grad: null}\n").traits.back(),
+            (decltype(FrameworkRun::traits)::value_type{"grad_norm_clip", false}));
+}
+
+TEST(DeepspeedConfig, TheDeprecatedKeyForPinningHasNoEffect) {
+  Overrides settings = {{"zero_optimization.cpu_offload", "true"}};
+  const auto traits = kDeepspeedConfig.with(settings).traits;
+  for (const char* value : {"true", "false"}) {
+    settings["zero_optimization.cpu_offload_use_pin_memory"] = value;
+    EXPECT_EQ(kDeepspeedConfig.with(settings).traits, traits);
+  }
+}
+
 TEST(BridgeConfig, LayoutMayBeAList) {
   const FrameworkRun run = kBridgeConfig.with({{"model.pipeline_model_parallel_size", "2"}},
                                               "  pipeline_model_parallel_layout: [[embedding, "

@@ -43,8 +43,7 @@ void read_zero_offload(Config& config, FrameworkRun& run) {
 
 /// Reads whether offloaded state is pinned, and names the settings of offload that are not modeled.
 void read_zero_pinning(Config& config, const Releases& releases, FrameworkRun& run) {
-  const bool by_default =
-      config.on(zero_key("cpu_offload_use_pin_memory"), releases.has(Change::kPinnedOffload));
+  const bool by_default = releases.has(Change::kPinnedOffload);
   const bool optimizer = config.on(zero_key("offload_optimizer.pin_memory"), by_default);
   const bool weights = config.on(zero_key("offload_param.pin_memory"), by_default);
   const Offload offload = run.plan.replicas.offload;

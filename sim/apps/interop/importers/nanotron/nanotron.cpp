@@ -52,7 +52,8 @@ void read_llama(Config& config, FrameworkRun& run) {
   model.activation = config.choice("hidden_act", kNanotronActivations, "silu");
   model.norm = Norm::kRmsNorm;
   model.norm_bias = model.linear_bias = false;
-  model.qkv_bias = config.on("attention_bias");
+  // LlamaConfig has the key too, but only Qwen2's layers use it.
+  model.qkv_bias = config.on("attention_bias") && !config.has("is_llama_config");
   model.position_embedding = PositionEmbedding::kRotary;
   model.tied_embeddings = config.on("tie_word_embeddings");
   // The layers without RoPE have no window either.
@@ -113,6 +114,7 @@ void read_nanotron_training(Config& config, FrameworkRun& run) {
               "optimizer.optimizer_factory.torch_adam_is_fused optimizer.torch_adam_is_fused"),
           true))
     run.traits.emplace_back("foreach_optimizer", true);
+  if (config.is_null("optimizer.clip_grad")) run.traits.emplace_back("grad_norm_clip", false);
   if (const std::int64_t divisor = config.count("model.make_vocab_size_divisible_by", 1);
       divisor > 1)
     run.integer_traits.emplace_back("vocab_divisor", divisor);
