@@ -495,8 +495,7 @@ TEST(Launch, NamesWhatCannotBeLaunched) {
   expect_parts(error_of(example.under("deepspeed")), {"names no framework", "megatron-core"});
   Scenario scenario = example.under("megatron-core");
   scenario.topology.ranks_per_gpu = 2;
-  expect_parts(error_of(scenario), {"topology.ranks_per_gpu = 2"});
-  EXPECT_FALSE(has_launch_script(scenario));
+  expect_parts(launch_script(scenario), {"assumes that 2 ranks share a GPU"});
   scenario.plan.servers.count = 2;
   scenario.training.optimizer = "lamb";
   expect_parts(error_of(scenario), {"plan.servers: ", "training.optimizer = \"lamb\": "});

@@ -65,7 +65,6 @@ std::vector<std::string> lines_to_set(const TrainingJob& job) {
 
 std::string job_heading(const Scenario& scenario, const TrainingJob& job, const JobHosts& hosts,
                         Launcher launcher) {
-  require_one_rank_per_gpu(scenario);
   std::vector<std::string> lines = job.comments;
   if (launcher == Launcher::kSlurm)
     lines.emplace_back("Submit it with sbatch from a folder that all nodes share.");
@@ -184,16 +183,6 @@ std::string sbatch_options(const Scenario& scenario, Seconds run_time, bool resu
   return text;
 }
 
-void require_one_rank_per_gpu(const Scenario& scenario) {
-  if (scenario.topology.ranks_per_gpu == 1 || runs_on_cpus(scenario)) return;
-  throw Error(ErrorKind::kUnsupported,
-              {{.file = scenario.file,
-                .path = "topology.ranks_per_gpu",
-                .message = "= " + std::to_string(scenario.topology.ranks_per_gpu) +
-                           " is not exported, because each rank of the job takes a GPU; use 1",
-                .unsupported = true}});
-}
-
 std::int64_t exported_steps(const Scenario& scenario, const LaunchOptions& options) {
   constexpr std::int64_t kStepsToCheckAPrediction = 20;
   if (options.steps > 0) return options.steps;
@@ -224,6 +213,10 @@ std::vector<std::string> assumed_conditions(const Scenario& scenario) {
     lines.push_back(
         "The prediction assumes a power limit of " + to_text(Watts(watts)) +
         (vendor_of(scenario.topology.device) == "amd" ? " (amd-smi set)." : " (nvidia-smi -pl)."));
+  if (const std::int64_t ranks = scenario.topology.ranks_per_gpu;
+      ranks > 1 && !runs_on_cpus(scenario))
+    lines.push_back("The prediction assumes that " + std::to_string(ranks) +
+                    " ranks share a GPU, but this job gives each rank its own.");
   const CollectiveChoices& choices = scenario.network_profile.choices;
   if (!choices.overrides.empty() ||
       !std::ranges::all_of(choices.by_kind, &CollectiveChoice::is_free))

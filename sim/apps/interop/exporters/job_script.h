@@ -34,9 +34,6 @@ struct LaunchOptions {
   bool operator==(const LaunchOptions&) const = default;
 };
 
-/// Throws Error(kUnsupported) if the scenario's ranks share GPUs.
-void require_one_rank_per_gpu(const Scenario& scenario);
-
 /// Returns the number of optimizer steps of an exported job.
 std::int64_t exported_steps(const Scenario& scenario, const LaunchOptions& options);
 

@@ -27,7 +27,6 @@ void require_launcher(const Scenario& scenario) {
 
 void require_exportable(const Scenario& scenario, const LaunchOptions& options) {
   require_launcher(scenario);
-  require_one_rank_per_gpu(scenario);
   const Framework framework = scenario.software.framework;
   raise_if_not_exportable(scenario, problems_outside_plan(scenario));
   if (framework == Framework::kTorchtitan)
