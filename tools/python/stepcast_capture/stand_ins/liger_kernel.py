@@ -170,7 +170,9 @@ def _apply_to_family(family: str, model: Any = None, **options: Any) -> None:
     @replaces(PreTrainedModel, "post_init")
     def post_init(call: Call, self: Any) -> None:
         call()
-        if hasattr(self, "lm_head") and _family_of(self) == family:
+        # Liger patches classes, so a subclass with another model type is patched too.
+        is_derived = any(base.__module__.endswith(f".modeling_{family}") for base in type(self).__mro__)
+        if hasattr(self, "lm_head") and (is_derived or _family_of(self) == family):
             _patch(self, family, options)
 
 
