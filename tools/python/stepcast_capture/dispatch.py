@@ -227,7 +227,7 @@ class FakeGpu(Recorder):
         if func is not aten.add.Tensor or len(inputs) != 2 or any(tensor.is_sparse for tensor in inputs):
             return False
         (first, second), allocation = inputs, self.log.allocation_of(inputs[0])
-        # A tensor from the running node is a term of its own formula.
+        # If the running node allocated the tensor, the sum is part of that node's backward formula.
         if not allocation or allocation.number > self._allocations_before_node:
             return False
         owners = first._use_count(), torch._C._storage_Use_Count(first.untyped_storage()._cdata)

@@ -147,7 +147,7 @@ DescribedRun described_run(RunInput& input, std::map<std::string, std::string>& 
     run = read_launch_script(
         {std::string(kLaunchScriptFormat), wandb.file("wandb-metadata.json"), wandb.script()},
         std::exchange(further, {}), settings, node_gpus);
-    // Weights & Biases does not record the launcher, so that of the script is a placeholder.
+    // Weights & Biases does not record the launcher, so the rebuilt script has no real GPU count.
     run.num_gpus = run.nodes = 0;
     std::erase_if(run.assumed, [](const Note& note) { return note.code == kGpuCountCode; });
   }

@@ -45,7 +45,7 @@ constexpr std::string_view kCoreLists =
 constexpr std::string_view kPresetFields =
     "bf16 fp16 fp8_recipe fp8_param_gather fp4_param_gather reuse_grad_buf_for_mxfp8_param_ag "
     "first_last_layers_bf16 num_layers_at_*_in_bf16";
-/// The fields that NeMo 1 overwrites with keys of its own (build_transformer_config).
+/// The Megatron-Core fields that NeMo 1 derives from other keys (build_transformer_config).
 constexpr std::string_view kFieldsThatNemoIgnores =
     "recompute_granularity recompute_method recompute_num_layers tp_comm_overlap add_qkv_bias";
 
