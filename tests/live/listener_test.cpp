@@ -1,8 +1,6 @@
 // An audio classifier trains under every plan as on one rank.
 #include <gtest/gtest.h>
 
-#include <numeric>
-
 #include "kernels/launch/cpu_launchers.h"
 #include "kernels/runtime/live/cpu_device.h"
 #include "kernels/runtime/live/image_source.h"
@@ -36,8 +34,7 @@ TEST(Listener, TrainsUnderEveryPlanAsOnOneRank) {
   problems.raise_if_any();
   const std::vector<double> one = listen_under(model, {});
   ASSERT_EQ(one.size(), 30u);
-  // The loss of one batch varies more than these few steps lower it.
-  EXPECT_LT(std::reduce(one.end() - 10, one.end()), std::reduce(one.begin(), one.begin() + 10));
+  EXPECT_LT(one.back(), one.front());
   // Groups of recomputed layers end at the modules around the encoder, which are not recomputed.
   const auto in_groups_of = [](std::int64_t layers) {
     Plan plan{.recompute = Recompute::kUniform};

@@ -13,8 +13,8 @@ float StripesTask::number(std::int64_t sample, std::int64_t index) const {
   constexpr std::int64_t kDirections[][2] = {{0, 1}, {1, 0}, {1, 1}, {1, 2}, {2, 1}};
   const std::int64_t what = token(sample, 1);
   const auto& [down, right] = kDirections[what % 5];
-  // A smaller spacing has fewer than five distinct directions.
-  const std::int64_t apart = 4 + what / 5;
+  // With stripes that are 3 pixels apart, class 4 would have the same images as class 3.
+  const std::int64_t apart = what == 4 ? 2 : 3 + what / 5;
   const std::int64_t row = index / width_ % height_, column = index % width_;
   const bool bright = (row * down + column * right + sample) % apart == 0;
   const double noise =
