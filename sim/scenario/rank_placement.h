@@ -27,6 +27,12 @@ std::int64_t idle_gpus(const Scenario& scenario);
 /// domain on 4 nodes; ...".
 std::string placement_text(const Scenario& scenario);
 
+/// Returns the node groups of a shared cluster, rearranged so that the first GPUs are in the same
+/// groups as the job's ranks. A plan is checked and costed against those GPUs. Jobs that share a
+/// cluster have a common fabric, which this order does not affect.
+std::vector<NodeGroup> with_own_nodes_first(std::vector<NodeGroup> groups,
+                                            std::vector<std::size_t> group_of_rank);
+
 /// The tensor-parallel or the expert-parallel groups of a plan that have ranks on several nodes.
 struct CrossingGroups {
   std::string field;  ///< the plan's field: "tp" or "ep"

@@ -192,41 +192,6 @@ class ScenarioReader {
     if (placement_) groups = with_own_nodes_first(std::move(groups), group_of_rank);
   }
 
-  /// Returns the node groups of a shared cluster, rearranged so that the first GPUs are in the same
-  /// groups as the job's ranks. A plan is checked and costed against those GPUs. Jobs that share a
-  /// cluster have a common fabric, which this order does not affect.
-  static std::vector<NodeGroup> with_own_nodes_first(std::vector<NodeGroup> groups,
-                                                     std::vector<std::size_t> group_of_rank) {
-    std::vector<NodeGroup> result;
-    while (!group_of_rank.empty()) {
-      const std::size_t number = group_of_rank.front();
-      const auto ranks = static_cast<std::int64_t>(std::erase(group_of_rank, number));
-      NodeGroup& group = groups[number];
-      const auto take = [&](std::int64_t nodes) {
-        result.emplace_back(group).num_nodes = nodes;
-        group.num_nodes -= nodes;
-      };
-      // The job's last group stays whole, because no ranks follow it.
-      const std::int64_t gpus = group.node.gpus;
-      if (group_of_rank.empty()) {
-        take(group.num_nodes);
-        break;
-      }
-      if (ranks >= gpus) take(ranks / gpus);
-      if (const std::int64_t rest = ranks % gpus; rest > 0) {
-        // The job has a part of this node, and the same share of its host.
-        take(1);
-        Node& node = result.back().node = with_gpus_in_use(group.node, rest);
-        node.host_memory = node.host_memory / gpus * rest;
-        node.host_memory_bandwidth =
-            node.host_memory_bandwidth * (static_cast<double>(rest) / static_cast<double>(gpus));
-      }
-    }
-    for (NodeGroup& group : groups)
-      if (group.num_nodes > 0) result.push_back(std::move(group));
-    return result;
-  }
-
   /// Device 0 selects the stack's options and names the job. If no rank runs on it, it is replaced
   /// by the device of `first`, the group of rank 0.
   void drop_unused_first_device(const NodeGroup& first) {
