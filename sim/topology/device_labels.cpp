@@ -25,4 +25,20 @@ std::string_view vendor_of(const Device& device) {
   return find_generation(device.generation).lowest_capability > 0 ? "nvidia" : "";
 }
 
+SmiCommands smi_commands(const Device& device) {
+  if (vendor_of(device) == "amd")
+    return {.topology = "amd-smi topology",
+            .link_state = "amd-smi xgmi",
+            .throttling = "amd-smi metric",
+            .power = "amd-smi static and amd-smi metric",
+            .set_power_limit = "amd-smi set",
+            .processes = "amd-smi process"};
+  return {.topology = "nvidia-smi topo -m",
+          .link_state = "nvidia-smi nvlink -s",
+          .throttling = "nvidia-smi -q -d PERFORMANCE",
+          .power = "nvidia-smi -q -d POWER,PERFORMANCE",
+          .set_power_limit = "nvidia-smi -pl",
+          .processes = "nvidia-smi"};
+}
+
 }  // namespace stepcast

@@ -20,4 +20,10 @@ std::string gpus_label(const Topology& topology, std::int64_t num_gpus);
 /// generation.
 std::string_view vendor_of(const Device& device);
 
+/// The commands of the GPU vendor's management tool that messages recommend.
+struct SmiCommands {
+  std::string topology, link_state, throttling, power, set_power_limit, processes;
+};
+SmiCommands smi_commands(const Device& device);
+
 }  // namespace stepcast

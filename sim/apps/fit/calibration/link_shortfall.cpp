@@ -28,11 +28,10 @@ constexpr std::string_view kSlowNetworkCauses =
 std::string slow_node_causes(const CollectiveSample& sample) {
   Device device;
   device.generation = sample.generation;
-  return std::string(
-             "Usual causes: peer-to-peer access is off (NCCL_P2P_DISABLE, ACS or an IOMMU), or "
-             "links are down or narrow ") +
-         (vendor_of(device) == "amd" ? "(amd-smi topology, amd-smi xgmi)"
-                                     : "(nvidia-smi topo -m, nvidia-smi nvlink -s)");
+  const SmiCommands smi = smi_commands(device);
+  return "Usual causes: peer-to-peer access is off (NCCL_P2P_DISABLE, ACS or an IOMMU), or "
+         "links are down or narrow (" +
+         smi.topology + ", " + smi.link_state + ")";
 }
 
 /// Selects the large-message measurements among the inter-node samples if `between_nodes`, or else

@@ -210,9 +210,8 @@ std::map<std::string, std::string> network_environment(const Topology& topology)
 std::vector<std::string> assumed_conditions(const Scenario& scenario) {
   std::vector<std::string> lines;
   if (const double watts = scenario.stack.power_limit_watts; watts > 0)
-    lines.push_back(
-        "The prediction assumes a power limit of " + to_text(Watts(watts)) +
-        (vendor_of(scenario.topology.device) == "amd" ? " (amd-smi set)." : " (nvidia-smi -pl)."));
+    lines.push_back("The prediction assumes a power limit of " + to_text(Watts(watts)) + " (" +
+                    smi_commands(scenario.topology.device).set_power_limit + ").");
   if (const std::int64_t ranks = scenario.topology.ranks_per_gpu;
       ranks > 1 && !runs_on_cpus(scenario))
     lines.push_back("The prediction assumes that " + std::to_string(ranks) +

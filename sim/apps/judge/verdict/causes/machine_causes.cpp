@@ -22,19 +22,6 @@ double used_memory_share(const Published& measured, const Report& report) {
          (memory && !measured.memory_is_partial() ? memory->ratio() : 1);
 }
 
-/// The commands of the GPU vendor's tool that the fixes name.
-struct SmiCommands {
-  std::string links, throttling, power, processes;
-};
-
-SmiCommands smi_commands(const Scenario& scenario) {
-  if (vendor_of(scenario.topology.device) == "amd")
-    return {"amd-smi topology", "amd-smi metric", "amd-smi static and amd-smi metric",
-            "amd-smi process"};
-  return {"nvidia-smi topo -m", "nvidia-smi -q -d PERFORMANCE",
-          "nvidia-smi -q -d POWER,PERFORMANCE", "nvidia-smi"};
-}
-
 }  // namespace
 
 std::vector<CauseKind> link_causes(const Scenario& scenario, const Library& library) {
@@ -87,7 +74,7 @@ std::vector<CauseKind> link_causes(const Scenario& scenario, const Library& libr
                           .name = "links in a node",
                           .scope = kEnvironment,
                           .weight = has_nvlink ? 0.5 : 1.5,
-                          .fix = "Check " + smi_commands(scenario).links +
+                          .fix = "Check " + smi_commands(scenario.topology.device).topology +
                                  " and the width of the PCIe links. Unset "
                                  "NCCL_P2P_DISABLE, and turn off ACS.",
                           .forms = {{only_if(has_nvlink, 1),
@@ -134,7 +121,7 @@ std::vector<CauseKind> device_causes(const Scenario& scenario) {
                    {1, "all kernels at {} of the profile's speed", slow_all_kernels,
                     factors_between(0.9, 0.7, 0.2), kRate}}},
     };
-  const SmiCommands smi = smi_commands(scenario);
+  const SmiCommands smi = smi_commands(scenario.topology.device);
   return {
       {.code = "slow_rank",
        .name = "one slow GPU",
