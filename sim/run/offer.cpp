@@ -74,7 +74,7 @@ Bill bill_of(const Offer& offer, const RunSettings& settings, const RunStep& ste
     const double per_node = std::max(std::ceil(step.gpus_per_node), step.installed_per_node);
     const double nodes =
         std::max(step.nodes + static_cast<double>(settings.spare_nodes), bill.gpus / per_node);
-    const double per_machine = offer.gpus_per_machine();
+    const double per_machine = offer.gpus_per_machine;
     const double machines =
         per_machine > 0 ? std::ceil(std::round(bill.gpus) / per_machine) : nodes;
     bill.capital = offer.ownership->capital * machines;

@@ -61,6 +61,8 @@ struct Offer {
   /// Without a capital, the topology's servers and network are bought for the chosen number of
   /// GPUs. Its power_per_gpu is only what the predicted step leaves out.
   std::optional<Ownership> ownership{};
+  /// The number of GPUs that the capital buys, or 0 if it buys a node of the topology.
+  double gpus_per_machine = 0;
   /// The utilization of owned GPUs, as a fraction of all hours. If unset, 100 % is assumed.
   std::optional<double> share_in_use{};
   double min_hours = 0;      ///< the minimum hours that are billed, even if unused
@@ -83,11 +85,6 @@ struct Offer {
   std::string source;
 
   bool has_price() const { return ownership || price > DollarsPerHour{}; }
-  /// Returns the number of GPUs that the capital of a user's offer buys, or 0 if it buys a node of
-  /// the topology.
-  double gpus_per_machine() const {
-    return ownership && !file.empty() ? ownership->gpus_per_node : 0;
-  }
 };
 
 /// Returns whether `field` belongs to some terms only, and not to the one named `term`.

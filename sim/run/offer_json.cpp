@@ -69,7 +69,6 @@ Dollars price_of_data(Fields& fields, std::string_view key, std::string_view per
 void read_ownership(Fields& fields, Offer& offer) {
   Ownership own;
   own.capital = fields.quantity<Dollars>("capital");
-  own.gpus_per_node = 0;  // The capital buys a node of the topology.
   own.years = fields.number("years", {.min = 0, .max = 50, .exclude_min = true});
   own.interest = fields.number("interest", {.min = 0, .max = 1}, 0);
   own.resale = fields.number("resale", {.min = 0, .max = 1}, 0);

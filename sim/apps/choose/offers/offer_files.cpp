@@ -129,8 +129,7 @@ std::vector<Offer> offers_of_table(const std::string& path, const Library& libra
   std::vector<Offer> offers = read_offers(document_of(sheet, quoted).root(), problems);
   raise_for_table(problems);
   for (std::size_t i = 0; i < offers.size(); ++i)
-    if (std::optional<Ownership>& own = offers[i].ownership)
-      own->gpus_per_node = static_cast<double>(quoted[i].machine_gpus);
+    offers[i].gpus_per_machine = static_cast<double>(quoted[i].machine_gpus);
   if (!has_dates(sheet))
     for (Offer& offer : offers) offer.valid_on = {};
   return offers;

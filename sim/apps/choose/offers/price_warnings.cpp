@@ -32,8 +32,8 @@ void check_rent(DollarsPerHour rent, const Topology& topology, const Library& li
 void check_offer_prices(const Offer& offer, const Library& library, const NoteListener& warn) {
   std::optional<Topology> topology = topology_if_known(offer.topology, library);
   if (!topology) return;
-  const double gpus = offer.gpus_per_machine() > 0
-                          ? offer.gpus_per_machine()
+  const double gpus = offer.gpus_per_machine > 0
+                          ? offer.gpus_per_machine
                           : static_cast<double>(topology->node.installed_gpus());
   if (is_path(offer.topology)) {
     for (const Note& note : implausible_part_prices(*topology))
