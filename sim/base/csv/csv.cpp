@@ -399,6 +399,12 @@ CsvTable parse_csv(std::string bytes, const std::string& name, std::vector<CsvRe
     table.records.pop_back();
   }
   table.decimal_mark = mark_of(table);
+  for (const std::string& column : table.header)
+    table.shows_decimal_comma.push_back(
+        table.decimal_mark == DecimalMark::kComma &&
+        std::ranges::any_of(table.records, [&](const CsvRecord& record) {
+          return CsvCells(table, record).own_mark(column) == DecimalMark::kComma;
+        }));
   return table;
 }
 

@@ -35,6 +35,8 @@ struct CsvTable {
   std::vector<CsvRecord> records;
   DecimalMark decimal_mark = DecimalMark::kPoint;
   char separator = ',';
+  /// For each column, whether one of its own cells can only have a decimal comma.
+  std::vector<bool> shows_decimal_comma{};
 
   /// Index of a column, or nothing.
   std::optional<std::size_t> column(std::string_view name) const;
@@ -64,6 +66,8 @@ class CsvCells {
   std::optional<std::int64_t> integer(std::string_view column) const;  ///< 8, 8.0 or 1,024
   std::optional<double> number(std::string_view column) const;         ///< finite
   std::optional<bool> flag(std::string_view column) const;  ///< 1 or 0, true or false, yes or no
+  /// Returns the decimal mark that the cell shows on its own.
+  DecimalMark own_mark(std::string_view column) const;
 
  private:
   [[noreturn]] void reject(std::string_view column, const std::string& rule) const;

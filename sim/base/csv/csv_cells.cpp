@@ -1,5 +1,4 @@
 // Reads the cells of a CSV row as text, numbers or booleans.
-#include <algorithm>
 #include <cmath>
 
 #include "sim/base/csv/csv.h"
@@ -66,16 +65,16 @@ std::optional<std::int64_t> CsvCells::integer(std::string_view column) const {
 }
 
 std::optional<double> CsvCells::number(std::string_view column) const {
-  const auto has_decimal_comma = [&](const CsvRecord& record) {
-    return decimal_mark_of(without_unit(CsvCells(table_, record).text(column), column)) ==
-           DecimalMark::kComma;
-  };
   // Most tables with commas between their cells have decimal points, and a "0,1" in another column
   // may be a list. So only the column itself can show that "3.612" means 3,612.
   const bool is_unproven = table_.decimal_mark == DecimalMark::kComma && table_.separator == ',' &&
                            text(column).find('.') != std::string::npos &&
-                           std::ranges::none_of(table_.records, has_decimal_comma);
+                           !table_.shows_decimal_comma.at(table_.column(column).value());
   return figure(column, "a number", is_unproven ? DecimalMark::kBoth : table_.decimal_mark);
+}
+
+DecimalMark CsvCells::own_mark(std::string_view column) const {
+  return decimal_mark_of(without_unit(text(column), column));
 }
 
 std::optional<bool> CsvCells::flag(std::string_view column) const {
