@@ -177,6 +177,9 @@ class Rl(unittest.TestCase):
     def test_every_fsdp_size_of_verl_is_imported(self) -> None:
         script = SCRIPT + "actor_rollout_ref.actor.fsdp_config.fsdp_size="
         self.assertEqual(self.imported(script + "1")["plan"].get("zero_stage", 0), 0)
+        (self.folder / "run.sh").write_text(script + "1 actor_rollout_ref.actor.strategy=fsdp2 "
+                                            "actor_rollout_ref.actor.fsdp_config.offload_policy=True")
+        self.assertRegex(self.stepcast("import verl run.sh --topology h100 -o -", 6).stderr, "fsdp_size.*CPU offload")
         # The smallest group of whole FSDP and Ulysses groups has lcm(2, 4) ranks.
         scenario = self.imported(script + "2 actor_rollout_ref.actor.ulysses_sequence_parallel_size=4", "--gpus 8")
         self.assertEqual(scenario["plan"]["shard_group"], 4)

@@ -252,6 +252,8 @@ void VerlReader::read_fsdp(const VerlTrainerKeys& keys, std::string_view ulysses
   const std::int64_t size =
       fsdp_size >= 1 && fsdp_size < static_cast<double>(gpus) ? std::llround(fsdp_size) : 0;
   if (size == 1) {  // Every rank holds the whole state.
+    refuse_if(replicas.offload == Offload::kWeights, keys.fsdp + "fsdp_size",
+              "CPU offload of weights that are not sharded");
     plan_.zero_stage = 0;
     replicas.reshard_after_forward = true;
   } else if (size > 1) {
