@@ -55,6 +55,8 @@ def check_probabilities_of_flash_attention() -> None:
 def check_packed_gradient_is_not_copied() -> None:
     y = flash_attn.flash_attn_qkvpacked_func(qkv := new(1, 128, 3, 2, 64))
     assert kernels(torch.autograd.grad, y, qkv, torch.empty_like(y)) == ["_flash_attention_backward"]
+    y = flash_attn.flash_attn_qkvpacked_func(qkv)
+    assert extra_bytes(torch.autograd.grad, y, qkv, torch.empty_like(y)) == qkv.nbytes
 
 
 def check_rowscale_of_norms() -> None:

@@ -22,7 +22,9 @@ class _Unpack(torch.autograd.Function):
 
     @staticmethod
     def backward(context: Any, *gradients: Tensor) -> Tensor:
-        return gradients[0].new_empty(context.shape)
+        for gradient in gradients:  # Autograd holds them until this function returns, but they never existed on a GPU.
+            gradient.untyped_storage().resize_(0)
+        return torch.empty(context.shape, dtype=gradients[0].dtype, device=gradients[0].device)
 
 
 def _unpacked(packed: Tensor) -> Any:
