@@ -398,6 +398,15 @@ def check_loaded_views():
         assert end.is_cuda and end.tolist() == [2, 3] and end.data_ptr() == whole.data_ptr() + 16
 
 
+def check_loaded_weights_stay_tied():
+    weight = torch.empty(1024, 1024, device="cuda")
+    torch.save([weight, weight.detach(), weight.clone()], file := io.BytesIO())
+    assert extra_bytes(torch.load, io.BytesIO(file.getvalue())) == 2 * weight.nbytes
+    for target in ("cuda", "cpu"):
+        first, tied, other = torch.load(io.BytesIO(file.getvalue()), target)
+        assert first.data_ptr() == tied.data_ptr() != other.data_ptr(), target
+
+
 def check_variables():
     # c10/cuda/CUDAAllocatorConfig.h reads the older name first.
     with mock.patch.dict("os.environ", PYTORCH_CUDA_ALLOC_CONF="a", PYTORCH_ALLOC_CONF="b", NVIDIA_TF32_OVERRIDE="0"):

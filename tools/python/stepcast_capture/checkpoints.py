@@ -27,6 +27,8 @@ Tensor = Any
 _map_location: contextvars.ContextVar[Any] = contextvars.ContextVar("map_location", default=None)
 # Maps each storage that the running torch.load() puts on the GPU to its contents there and on the CPU.
 _uploads: contextvars.ContextVar[dict[Any, Any]] = contextvars.ContextVar("uploads")
+# Maps the identity of each view that the running torch.load() has rebuilt with restored() to its tensor.
+_views: contextvars.ContextVar[dict[str, Tensor]] = contextvars.ContextVar("views")
 
 
 def install_for_any_device() -> None:
@@ -73,13 +75,17 @@ def _is_loaded_to_gpu(location: str) -> bool:
 
 
 def restored(values: Tensor | None, shape: tuple[int, ...], dtype: Any, was_on_gpu: bool, requires_grad: bool,
-             is_parameter: bool) -> Tensor:
-    """Rebuilds a tensor when a checkpoint is loaded. Fake tensors are pickled as calls of this function."""
-    tensor = _without_values(shape, dtype) if values is None else values
-    if _is_loaded_to_gpu("cuda:0" if was_on_gpu else "cpu"):
-        tensor = tensor.cuda()
-        if values is None:
-            stand_in.gpu.values.drop([tensor])
+             is_parameter: bool, view: str) -> Tensor:
+    """Rebuilds a tensor when a checkpoint is loaded. Fake tensors are pickled as calls of this function. Tensors of
+    one file with the same `view`, such as tied weights, share their memory."""
+    views = _views.get({})
+    if view not in views:
+        views[view] = _without_values(shape, dtype) if values is None else values
+        if _is_loaded_to_gpu("cuda:0" if was_on_gpu else "cpu"):
+            views[view] = views[view].cuda()
+            if values is None:
+                stand_in.gpu.values.drop([views[view]])
+    tensor = views[view].detach()
     return torch.nn.Parameter(tensor, requires_grad) if is_parameter else tensor.requires_grad_(requires_grad)
 
 
@@ -92,8 +98,9 @@ def _pickle_without_values() -> None:
         if not (tensor.fake_mode is gpu.fake if is_fake(tensor) else
                 is_plain_cpu_tensor(tensor) and gpu.host.lacks_values(tensor)):
             return call()
+        view = (tensor.untyped_storage()._cdata, tensor.storage_offset(), tensor.shape, tensor.stride(), tensor.dtype)
         return restored, (_values_of(tensor), tuple(tensor.shape), tensor.dtype, is_fake(tensor), tensor.requires_grad,
-                          isinstance(tensor, torch.nn.Parameter))
+                          isinstance(tensor, torch.nn.Parameter), str(view))
 
     torch.serialization.add_safe_globals([restored])
 
@@ -117,7 +124,7 @@ def _load_through_the_cpu() -> None:
 
     @replaces(torch, "load")
     def load(call: Call, map_location: Any) -> Any:
-        outer_location, outer_uploads = _map_location.set(map_location), _uploads.set({})
+        outer_location, outer_uploads, outer_views = _map_location.set(map_location), _uploads.set({}), _views.set({})
         try:
             return call(map_location="cpu")
         finally:
@@ -126,6 +133,7 @@ def _load_through_the_cpu() -> None:
                     stand_in.gpu.values.put(copy, whole)
             _map_location.reset(outer_location)
             _uploads.reset(outer_uploads)
+            _views.reset(outer_views)
 
     replace(torch.serialization, _get_restore_location=returning(note_device))
     for name in ("_rebuild_tensor_v2", "_rebuild_tensor_v3"):
