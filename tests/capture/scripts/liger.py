@@ -41,6 +41,17 @@ assert "forward" not in vars(patched("gemma", geglu=False).model.layers[0].mlp)
 apply_liger_kernel_to_llama()
 assert "forward" in vars(built("llama")) and "forward" not in vars(built("mistral"))
 
+
+class DerivedConfig(transformers.LlamaConfig):
+    model_type = "derived"
+
+
+class Derived(transformers.LlamaForCausalLM):
+    """Inherits the forward pass that Liger has replaced in its base class."""
+
+
+assert Derived(DerivedConfig(**SIZES)).cuda().bfloat16().train()(tokens, labels=tokens).logits is None
+
 head, hidden = torch.nn.Linear(64, 512).cuda(), torch.randn(32, 64, device="cuda", requires_grad=True)
 losses = LigerFusedLinearCrossEntropyLoss(reduction="none")(head.weight, hidden, tokens.flatten(), head.bias)
 losses.mean().backward()
