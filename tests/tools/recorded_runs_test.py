@@ -6,7 +6,7 @@ import json
 import pathlib
 import unittest
 
-from fine_tuning_import_test import Importing, Run
+from importing import Importing, Run
 
 LLAMA_3_8B = ("torchrun --nproc_per_node 8 pretrain_gpt.py --num-layers 32 --hidden-size 4096 --ffn-hidden-size 14336 "
               "--num-attention-heads 32 --group-query-attention --num-query-groups 8 --swiglu --normalization RMSNorm "
