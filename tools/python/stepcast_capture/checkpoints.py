@@ -75,10 +75,10 @@ def _is_loaded_to_gpu(location: str) -> bool:
 
 
 def restored(values: Tensor | None, shape: tuple[int, ...], dtype: Any, was_on_gpu: bool, requires_grad: bool,
-             is_parameter: bool, view: str) -> Tensor:
+             is_parameter: bool, view: str = "") -> Tensor:
     """Rebuilds a tensor when a checkpoint is loaded. Fake tensors are pickled as calls of this function. Tensors of
     one file with the same `view`, such as tied weights, share their memory."""
-    views = _views.get({})
+    views = _views.get({}) if view else {}  # Checkpoints of release 0.7 have no views.
     if view not in views:
         views[view] = _without_values(shape, dtype) if values is None else values
         if _is_loaded_to_gpu("cuda:0" if was_on_gpu else "cpu"):
