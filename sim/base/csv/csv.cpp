@@ -399,11 +399,11 @@ CsvTable parse_csv(std::string bytes, const std::string& name, std::vector<CsvRe
     table.records.pop_back();
   }
   table.decimal_mark = mark_of(table);
-  for (const std::string& column : table.header)
+  for (std::size_t i = 0; i < table.header.size(); ++i)
     table.shows_decimal_comma.push_back(
         table.decimal_mark == DecimalMark::kComma &&
         std::ranges::any_of(table.records, [&](const CsvRecord& record) {
-          return CsvCells(table, record).own_mark(column) == DecimalMark::kComma;
+          return has_decimal_comma(record.fields[i], table.header[i]);
         }));
   return table;
 }

@@ -53,6 +53,9 @@ CsvTable read_csv_file(const std::string& path);
 CsvTable parse_csv(std::string text, const std::string& name,
                    std::vector<CsvRecord>* totals = nullptr);
 
+/// Returns whether a cell of `column` is a number that can only have a decimal comma.
+bool has_decimal_comma(const std::string& cell, std::string_view column);
+
 /// One record, cell by cell. An empty cell means "not published" and reads as nothing; a cell that
 /// says something else than its type is an Error(kInput) naming file, line and column.
 class CsvCells {
@@ -66,8 +69,6 @@ class CsvCells {
   std::optional<std::int64_t> integer(std::string_view column) const;  ///< 8, 8.0 or 1,024
   std::optional<double> number(std::string_view column) const;         ///< finite
   std::optional<bool> flag(std::string_view column) const;  ///< 1 or 0, true or false, yes or no
-  /// Returns the decimal mark that the cell shows on its own.
-  DecimalMark own_mark(std::string_view column) const;
 
  private:
   [[noreturn]] void reject(std::string_view column, const std::string& rule) const;

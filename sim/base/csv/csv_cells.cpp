@@ -24,6 +24,10 @@ std::string without_unit(std::string cell, std::string_view column) {
 
 }  // namespace
 
+bool has_decimal_comma(const std::string& cell, std::string_view column) {
+  return decimal_mark_of(without_unit(cell, column)) == DecimalMark::kComma;
+}
+
 void CsvCells::reject(std::string_view column, const std::string& rule) const {
   throw Error(ErrorKind::kInput,
               {Problem{.file = table_.file,
@@ -71,10 +75,6 @@ std::optional<double> CsvCells::number(std::string_view column) const {
                            text(column).find('.') != std::string::npos &&
                            !table_.shows_decimal_comma.at(table_.column(column).value());
   return figure(column, "a number", is_unproven ? DecimalMark::kBoth : table_.decimal_mark);
-}
-
-DecimalMark CsvCells::own_mark(std::string_view column) const {
-  return decimal_mark_of(without_unit(text(column), column));
 }
 
 std::optional<bool> CsvCells::flag(std::string_view column) const {
