@@ -407,6 +407,11 @@ def check_loaded_weights_stay_tied():
         assert first.data_ptr() == tied.data_ptr() != other.data_ptr(), target
 
 
+def check_saved_sparse_tensor():
+    torch.save(torch.eye(4).to_sparse().cuda(), file := io.BytesIO())
+    assert torch.load(io.BytesIO(file.getvalue())).shape == (4, 4)
+
+
 def check_variables():
     # c10/cuda/CUDAAllocatorConfig.h reads the older name first.
     with mock.patch.dict("os.environ", PYTORCH_CUDA_ALLOC_CONF="a", PYTORCH_ALLOC_CONF="b", NVIDIA_TF32_OVERRIDE="0"):
