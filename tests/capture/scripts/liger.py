@@ -4,10 +4,26 @@ import copy
 import torch
 import transformers
 from liger_kernel.transformers import (LigerFusedLinearCrossEntropyLoss, _apply_liger_kernel_to_instance,
-                                       apply_liger_kernel_to_llama)
+                                       apply_liger_kernel_to_llama, apply_liger_kernel_to_qwen2)
+from transformers.models.qwen2 import modeling_qwen2
 
 SIZES = {"hidden_size": 64, "intermediate_size": 128, "num_hidden_layers": 1, "num_attention_heads": 4,
          "num_key_value_heads": 4, "vocab_size": 512}
+
+
+class DerivedConfig(transformers.Qwen2Config):
+    model_type = "derived"
+
+
+class Derived(transformers.Qwen2ForCausalLM):
+    """Inherits the forward pass and the RoPE that Liger replaces in its base class."""
+
+
+class WithOwnHead(transformers.Qwen2PreTrainedModel):
+    def __init__(self, config: DerivedConfig) -> None:
+        super().__init__(config)
+        self.lm_head = torch.nn.Linear(64, 512)
+        self.post_init()
 
 
 def built(model_type: str) -> torch.nn.Module:
@@ -40,17 +56,10 @@ assert patched("gemma4_text")(tokens, labels=tokens).logits is None  # It has it
 assert "forward" not in vars(patched("gemma", geglu=False).model.layers[0].mlp)
 apply_liger_kernel_to_llama()
 assert "forward" in vars(built("llama")) and "forward" not in vars(built("mistral"))
-
-
-class DerivedConfig(transformers.LlamaConfig):
-    model_type = "derived"
-
-
-class Derived(transformers.LlamaForCausalLM):
-    """Inherits the forward pass that Liger has replaced in its base class."""
-
-
+apply_liger_kernel_to_qwen2()
+rope = modeling_qwen2.apply_rotary_pos_emb
 assert Derived(DerivedConfig(**SIZES)).cuda().bfloat16().train()(tokens, labels=tokens).logits is None
+assert modeling_qwen2.apply_rotary_pos_emb is not rope and "forward" not in vars(WithOwnHead(DerivedConfig(**SIZES)))
 
 head, hidden = torch.nn.Linear(64, 512).cuda(), torch.randn(32, 64, device="cuda", requires_grad=True)
 losses = LigerFusedLinearCrossEntropyLoss(reduction="none")(head.weight, hidden, tokens.flatten(), head.bias)

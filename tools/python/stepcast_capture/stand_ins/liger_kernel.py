@@ -145,9 +145,8 @@ def _patch(model: Any, family: str, options: dict[str, Any]) -> None:
             module.forward = types.MethodType(
                 lambda mlp, x: mlp.down_proj(_Fused.apply("swiglu", mlp.gate_proj(x), mlp.up_proj(x))), module)
     inner = getattr(model, "get_base_model", lambda: model)()  # the model inside PEFT's wrapper
-    if switches["rope"]:
-        replace_if_present(sys.modules[type(inner).__module__],
-                           apply_rotary_pos_emb=lambda q, k, *a, **o: _Rope.apply(q, k))
+    for base in type(inner).__mro__ if switches["rope"] else ():
+        replace_if_present(sys.modules[base.__module__], apply_rotary_pos_emb=lambda q, k, *a, **o: _Rope.apply(q, k))
     if switches["fused_linear_cross_entropy"] and hasattr(inner, "lm_head"):
         # A deep copy of the model rebinds a method, whereas a closure would still run the original model.
         forward = functools.wraps(type(inner).forward)(lambda *a, **o: _with_fused_loss(*a, **o))
@@ -171,7 +170,8 @@ def _apply_to_family(family: str, model: Any = None, **options: Any) -> None:
     def post_init(call: Call, self: Any) -> None:
         call()
         # Liger patches classes, so a subclass with another model type is patched too.
-        is_derived = any(base.__module__.endswith(f".modeling_{family}") for base in type(self).__mro__)
+        is_derived = any(base.__module__ == f"transformers.models.{family}.modeling_{family}" and
+                         base.__name__.endswith("ForCausalLM") for base in type(self).__mro__)
         if hasattr(self, "lm_head") and (is_derived or _family_of(self) == family):
             _patch(self, family, options)
 
