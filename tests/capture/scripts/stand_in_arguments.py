@@ -100,6 +100,7 @@ def check_expanded_keys_of_xformers() -> None:
     assert kernels(xformers.ops.memory_efficient_attention_forward, q, k, k) == ["_flash_attention_forward"]
     q, k = new(1, 128, 2, 4, 32, dtype=torch.float32), new(1, 128, 2, 1, 32, dtype=torch.float32)
     xformers.ops.memory_efficient_attention(q, *[k.expand(-1, -1, -1, 4, -1)] * 2).sum().backward()
+    xformers.ops.memory_efficient_attention(q, k.expand(-1, -1, -1, 4, -1), q).sum().backward()
     assert k.grad.shape == k.shape
 
 

@@ -61,8 +61,8 @@ def memory_efficient_attention(query: Tensor, key: Tensor, value: Tensor, attn_b
     if bias is None and (uses_flash or window):
         return aten._flash_attention_forward(query, key, value, None, None, query.shape[1], key.shape[1], p,
                                              mask.is_causal, False, scale=scale, **window)[0]
-    if (group := query.shape[2] // key.shape[2]) > 1:  # The memory-efficient operator has no grouped heads.
-        key, value = (each.repeat_interleave(group, 2) for each in (key, value))
+    heads = query.shape[2]  # The memory-efficient operator has no grouped heads.
+    key, value = (x.repeat_interleave(heads // x.shape[2], 2) if x.shape[2] < heads else x for x in (key, value))
     q, k, v = (each.transpose(1, 2) for each in (query, key, value))
     return aten._scaled_dot_product_efficient_attention(q, k, v, bias, True, p, mask.is_causal)[0].transpose(1, 2)
 
