@@ -3,9 +3,7 @@
 
 #include "sim/memory/memory.h"
 #include "sim/program/verify.h"
-#include "sim/stepcast.h"
 #include "tests/lowering/job_support.h"
-#include "tests/support/job_case.h"
 
 namespace stepcast {
 namespace {
@@ -167,37 +165,6 @@ TEST(PytorchMemory, APipelineKeepsFsdp2sWeightsAndGradientsUnsharded) {
   EXPECT_EQ(llama.at_peak(kGradients, 4), 4 * of_stage);
   EXPECT_EQ(llama.at_peak(kParameters, 4), 4 * of_stage / 8);
   EXPECT_GE(llama.at_peak(kCommunication, 4), 2 * of_stage);
-}
-
-// Adam's two fp32 moments take 8 bytes per parameter. The compression error stays on the GPU.
-TEST(PagedOptimizer, PagesOnlyItsMoments) {
-  const job_test::JobCase input{.plan = R"("dp": 2, "gradient_compression": {"method": "int8"})",
-                                .training = R"("paged_optimizer": true)"};
-  EXPECT_EQ(input.job().programs.front().evictable,
-            Bytes(8 * count_parameters(input.scenario().model).total));
-}
-
-// 8-bit Adam declares its own state: 2 bytes per parameter, and 8 per block of 256 for the scales.
-TEST(PagedOptimizer, PagesTheStateThatTheUpdateDeclares) {
-  const job_test::JobCase input{.plan = R"("dp": 2)",
-                                .training = R"("paged_optimizer": true, "optimizer": "adam_8bit")"};
-  const auto parameters = static_cast<double>(count_parameters(input.scenario().model).total);
-  EXPECT_NEAR(static_cast<double>(input.job().programs.front().evictable.value()) / parameters,
-              2 + 8.0 / 256, 0.01);
-}
-
-// FlexAttention keeps its inputs once in each of the four layers.
-TEST(FrozenLayers, KeepTheInputsOfFlexAttentionOnce) {
-  const job_test::JobCase input{
-      .stack = "torchtitan",
-      .switches = R"("traits": {"fused_norm": false, "flex_attention": true})",
-      .plan = R"("dp": 2, "zero_stage": 3, "recompute": "by_operator")",
-      .training = R"("frozen": {"layers": 3})"};
-  const Job job = input.job();
-  const auto is_kept_input = [](const Buffer& buffer) {
-    return buffer.name.ends_with(".cached_inputs");
-  };
-  EXPECT_EQ(std::ranges::count_if(job.programs.front().buffers, is_kept_input), 4);
 }
 
 }  // namespace

@@ -701,5 +701,35 @@ TEST(OptionBuffers, DeepSpeedsCpuAdamMovesMomentsInTheirDtype) {
               0.01);
 }
 
+// Adam's two fp32 moments take 8 bytes per parameter. The compression error stays on the GPU.
+TEST(PagedOptimizer, PagesOnlyItsMoments) {
+  const JobCase input{.plan = R"("dp": 2, "gradient_compression": {"method": "int8"})",
+                      .training = R"("paged_optimizer": true)"};
+  EXPECT_EQ(input.job().programs.front().evictable,
+            Bytes(8 * count_parameters(input.scenario().model).total));
+}
+
+// 8-bit Adam declares its own state: 2 bytes per parameter, and 8 per block of 256 for the scales.
+TEST(PagedOptimizer, PagesTheStateThatTheUpdateDeclares) {
+  const JobCase input{.plan = R"("dp": 2)",
+                      .training = R"("paged_optimizer": true, "optimizer": "adam_8bit")"};
+  const auto parameters = static_cast<double>(count_parameters(input.scenario().model).total);
+  EXPECT_NEAR(static_cast<double>(input.job().programs.front().evictable.value()) / parameters,
+              2 + 8.0 / 256, 0.01);
+}
+
+// FlexAttention keeps its inputs once in each of the four layers.
+TEST(FrozenLayers, KeepTheInputsOfFlexAttentionOnce) {
+  const JobCase input{.stack = "torchtitan",
+                      .switches = R"("traits": {"fused_norm": false, "flex_attention": true})",
+                      .plan = R"("dp": 2, "zero_stage": 3, "recompute": "by_operator")",
+                      .training = R"("frozen": {"layers": 3})"};
+  const Job job = input.job();
+  const auto is_kept_input = [](const Buffer& buffer) {
+    return buffer.name.ends_with(".cached_inputs");
+  };
+  EXPECT_EQ(std::ranges::count_if(job.programs.front().buffers, is_kept_input), 4);
+}
+
 }  // namespace
 }  // namespace stepcast::job_test
