@@ -128,6 +128,32 @@ TEST_F(Diagnose, LeadsWithTheVerdictThatPredictGivesForTheTracedStep) {
   EXPECT_EQ(figure(root.member("verdicts")->elements().at(0), "time", "measured_s"), step);
 }
 
+TEST_F(Diagnose, ATraceOfAnotherRunGetsNoVerdict) {
+  const auto trace_of = [](const std::string& gpu, int world_size, const std::string& category) {
+    return R"({"deviceProperties": [{"name": ")" + gpu + R"("}], )" +
+           R"("distributedInfo": {"rank": 0, "world_size": )" + std::to_string(world_size) +
+           R"(}, "traceEvents": [{"ph": "X", "name": "aten::mul", "ts": 1, "dur": 9, "cat": ")" +
+           category + R"("}]})";
+  };
+  const std::string h100 = "NVIDIA H100 80GB HBM3";
+  const std::vector<std::string> check = {"t.json", "--scenario", "run.json", "--fail-if",
+                                          "slower"};
+  for (const std::string& gpu : {h100, std::string("NVIDIA Graphics Device")}) {
+    folder_.write("t.json", trace_of(gpu, 2, "kernel"));
+    EXPECT_EQ(document(check).member("verdicts")->elements().size(), 1U) << gpu;
+  }
+  for (const std::string& trace :
+       {trace_of(h100, 4, "kernel"), trace_of(h100, 0, "kernel"), trace_of(h100, 2, "cpu_op"),
+        trace_of("NVIDIA H100 PCIe", 2, "kernel"), trace_of("NVIDIA L4", 2, "kernel")}) {
+    folder_.write("t.json", trace);
+    EXPECT_TRUE(diagnose({"t.json", "--scenario", "run.json"}).out.starts_with("No verdict"))
+        << trace;
+    EXPECT_TRUE(
+        document({"t.json", "--scenario", "run.json"}).member("verdicts")->elements().empty());
+    EXPECT_EQ(diagnose(check).exit_code, 2) << trace;
+  }
+}
+
 TEST_F(Diagnose, TheWrittenProfileAndStackPredictTheTracedCompute) {
   ASSERT_EQ(diagnose({"traces", "--scenario", "run.json", "--write-profile", "profile.json",
                       "--write-stack", "stack.json"})

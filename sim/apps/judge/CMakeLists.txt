@@ -1,4 +1,4 @@
-stepcast_module(sim/apps/judge/diagnosis front kineto)
+stepcast_module(sim/apps/judge/diagnosis front importers kineto)
 stepcast_module(sim/apps/judge/probe front exporters)
 stepcast_embed(probe_script sim/apps/judge/probe/scripts/run.sh)
 stepcast_embed(capture_probe_script sim/apps/judge/probe/scripts/run_capture.sh)

@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "sim/base/plain_text.h"
-#include "sim/base/text_encoding.h"
 
 namespace stepcast {
 namespace {
@@ -32,7 +31,9 @@ std::vector<Cause> find_causes(const TracedRun& run, Hardware* hardware, Seconds
   return causes;
 }
 
-void add_prediction(const Prediction& prediction, Diagnosis& diagnosis) {
+void add_prediction(const RankTimeline& trace, const DiagnoseOptions& options,
+                    Diagnosis& diagnosis) {
+  const Prediction& prediction = *options.prediction;
   const std::int64_t ranks = std::ssize(prediction.job.ranks), rank = diagnosis.measured.rank;
   if (rank >= ranks)
     throw Error(ErrorKind::kUsage, "the trace is of rank " + std::to_string(rank) +
@@ -45,22 +46,22 @@ void add_prediction(const Prediction& prediction, Diagnosis& diagnosis) {
             std::to_string(ranks) + ", so the prediction is of another run",
         {{"traced_ranks", std::to_string(diagnosis.world_size)},
          {"ranks", std::to_string(ranks)}}));
+  if (diagnosis.world_size == 0 && trace.collectives.empty() && ranks > 1)
+    diagnosis.warnings.push_back(
+        warning_note("single_process",
+                     "the trace has neither a world size nor a collective, but the scenario has " +
+                         counted(ranks, "rank") + "; give the scenario of the traced run"));
   if (!prediction.report.warning.empty())
     diagnosis.warnings.push_back(warning_note("prediction_limits", prediction.report.warning));
   diagnosis.predicted = predicted_split(prediction, rank);
-  Published measured;
-  measured.step_time = diagnosis.measured.step_time;
-  diagnosis.verdict = verdict_of(measured, prediction.report);
-}
-
-/// Returns whether two GPU names state different form factors, whose clocks and power differ.
-bool form_factors_differ(const std::string& one, const std::string& other) {
-  const auto form_in = [](const std::string& name) -> std::string_view {
-    for (const std::string_view form : {"sxm", "pcie", "nvl"})
-      if (lower_case(name).find(form) != std::string::npos) return form;
-    return {};
+  const auto is_of_other_step = [](const Note& warning) {
+    return is_listed(warning.code, "other_rank_count single_process steps_without_optimizer");
   };
-  return !form_in(one).empty() && !form_in(other).empty() && form_in(one) != form_in(other);
+  Published measured;
+  if (std::ranges::none_of(diagnosis.warnings, is_of_other_step) &&
+      !(options.hardware != nullptr && options.hardware->contradicts(trace)))
+    measured.step_time = diagnosis.measured.step_time;
+  diagnosis.verdict = verdict_of(measured, prediction.report);
 }
 
 void warn_of_hardware(const RankTimeline& trace, const Hardware& hardware, Diagnosis& diagnosis) {
@@ -79,8 +80,7 @@ void warn_of_hardware(const RankTimeline& trace, const Hardware& hardware, Diagn
         "no_gemm_shapes",
         "GEMMs are not judged, because the trace has no aten::mm with shapes; profile with "
         "record_shapes=True"));
-  if (hardware.has_device_of(trace) &&
-      form_factors_differ(diagnosis.device, hardware.device().name))
+  if (hardware.has_device_of(trace) && hardware.contradicts(trace))
     diagnosis.warnings.push_back(
         warning_note("other_form_factor",
                      "the trace is of " + diagnosis.device + ", but is compared with " +
@@ -124,7 +124,7 @@ Diagnosis diagnose(const TracedRun& run, const DiagnoseOptions& options) {
                          ", but the trace has no GPU kernels, so it is read as training "
                          "on the CPU; for a GPU, profile with ProfilerActivity.CUDA",
                      {{"device", shown.process.device}}));
-  if (options.prediction != nullptr) add_prediction(*options.prediction, diagnosis);
+  if (options.prediction != nullptr) add_prediction(shown, options, diagnosis);
   if (options.hardware != nullptr) warn_of_hardware(shown, *options.hardware, diagnosis);
   diagnosis.parts = compare_parts(diagnosis.measured, diagnosis.predicted.value_or(StepSplit{}));
   diagnosis.causes = find_causes(run, options.hardware, diagnosis.measured.step_time);

@@ -25,7 +25,8 @@ struct Diagnosis {
   std::vector<StepSplit> ranks;  ///< the step-time breakdown of each traced rank
   /// The breakdown of the simulated step, which lacks the correction from measured runs.
   std::optional<StepSplit> predicted;
-  /// The measured step against the predicted one and its interval. It is set with `predicted`.
+  /// The measured step against the predicted one and its interval. It is set with `predicted`,
+  /// but has no time if the trace is of another device, world size or kind of step.
   std::optional<Verdict> verdict;
   /// The components of the step, by decreasing difference from the prediction. Without a
   /// prediction, they are ordered by decreasing measured time.

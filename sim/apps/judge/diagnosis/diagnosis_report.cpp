@@ -60,10 +60,12 @@ void write_split(JsonWriter& json, const StepSplit& split) {
 void write_prediction(JsonWriter& json, const Diagnosis& diagnosis) {
   json.key("verdicts");
   json.begin_array();
-  json.begin_object();
-  json.member("name", ranks_text({diagnosis.measured.rank}));
-  write_verdict(json, *diagnosis.verdict);
-  json.end_object();
+  if (diagnosis.verdict->time) {
+    json.begin_object();
+    json.member("name", ranks_text({diagnosis.measured.rank}));
+    write_verdict(json, *diagnosis.verdict);
+    json.end_object();
+  }
   json.end_array();
   json.key("predicted");
   write_split(json, *diagnosis.predicted);
@@ -156,9 +158,9 @@ std::string headline(const Cause& cause, const Diagnosis& diagnosis) {
 
 std::string diagnosis_text(const Diagnosis& diagnosis) {
   std::string text;
-  if (diagnosis.verdict)
-    text = wrap_text(verdict_headline(*diagnosis.verdict), 0) + "\n" +
-           wrap_text(judged_step_text(diagnosis), 0) + "\n";
+  if (diagnosis.verdict) text = wrap_text(verdict_headline(*diagnosis.verdict), 0) + "\n";
+  if (const std::string judged = judged_step_text(diagnosis); !judged.empty())
+    text += wrap_text(judged, 0) + "\n";
   text += subject_text(diagnosis) + "\n" + wrap_text(shares_text(diagnosis.measured), 0) + "\n" +
           aligned(parts_table(diagnosis));
   if (diagnosis.ranks.size() > 1) text += "\n" + listed_ranks(diagnosis.ranks);

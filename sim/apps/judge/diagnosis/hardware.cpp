@@ -4,6 +4,7 @@
 #include <set>
 #include <utility>
 
+#include "sim/apps/interop/importers/logs/gpu_name.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/text_encoding.h"
 #include "sim/predict/hardware.h"
@@ -60,6 +61,18 @@ bool Hardware::has_device_of(const RankTimeline& trace) const {
     if (word.find_first_of("0123456789") != std::string::npos)
       return std::ranges::count(split_at(lower_case(trace.process.device), "- _/"), word) > 0;
   return true;
+}
+
+bool Hardware::contradicts(const RankTimeline& trace) const {
+  if (trace.on_cpu != (device_.generation == "cpu")) return true;
+  std::string gpu = trace.process.device;
+  if (trace.on_cpu || !has_one_device_ || gpu.find_first_of("0123456789") == std::string::npos)
+    return false;
+  // A driver may name two chips, as in "AMD Instinct MI250X/MI250".
+  std::ranges::replace(gpu, '/', ' ');
+  Scenario scenario;
+  scenario.topology.device = device_;
+  return !other_gpu_text(gpu, scenario).empty();
 }
 
 std::optional<Seconds> Hardware::kernel_time(const Kernel& kernel) const {

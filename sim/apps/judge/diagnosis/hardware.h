@@ -31,6 +31,9 @@ class Hardware {
   /// Returns whether all devices of the cluster have the same type, and that type is consistent
   /// with the device that recorded `trace`.
   bool has_device_of(const RankTimeline& trace) const;
+  /// Returns whether `trace` is known to be from another chip or board. Unlike has_device_of(), it
+  /// accepts a mixed cluster, and a name that states no chip.
+  bool contradicts(const RankTimeline& trace) const;
 
   /// Returns the expected time of `kernel`, or nothing if the device profile cannot time it.
   std::optional<Seconds> kernel_time(const Kernel& kernel) const;
