@@ -213,6 +213,22 @@ TEST(Causes, WithoutATopologyAGroupIsJudgedByTheOthers) {
   EXPECT_NEAR(first.cost.value(), 2e-3, 1e-6);
 }
 
+// Both groups take 3 ms, which may be slow, so all of that time is an upper bound.
+TEST(Causes, WithoutATopologyEquallyFastGroupsAreNotCleared) {
+  SimulatedTrace trace(4);
+  trace.collective({0, 1}, "allreduce", 1e8, 3000);
+  trace.collective({2, 3}, "allreduce", 1e8, 3000);
+  std::vector<RankTimeline> traces;
+  for (const int rank : trace.all()) {
+    trace.wait_for(rank, SimulatedTrace::kCompute, SimulatedTrace::kNccl);
+    trace.kernel(rank, "gemm", 1000);
+    traces.push_back(timeline_of_text(trace.text(rank)));
+  }
+  const Cause first = diagnose(join_traces(std::move(traces))).causes.at(0);
+  EXPECT_EQ(first.key, "communication");
+  EXPECT_NEAR(first.cost.value(), 3e-3, 1e-4);
+}
+
 TEST(Causes, OneRankShowsThatItWaitsForOthers) {
   const Fault fault{.host_pause = 9000};
   const FaultyJob job(Parallelism::kFsdp, fault);

@@ -64,7 +64,8 @@ Cause unexplained_gaps(const TracedRun& run);
 
 /// Returns the expected duration of each transfer in TracedRun::meetings, as predicted for
 /// `hardware`. If `hardware` is null, uses the duration in the fastest comparable process group
-/// that runs the same collective. An element is negative if its expected duration is unknown.
+/// that runs the same collective, if that is much shorter. An element is negative if its expected
+/// duration is unknown.
 std::vector<Micros> expected_transfers(const TracedRun& run, Hardware* hardware);
 Cause slow_collectives(const TracedRun& run, const std::vector<Micros>& expected,
                        const Hardware* hardware);

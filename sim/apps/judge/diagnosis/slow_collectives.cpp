@@ -63,6 +63,7 @@ struct CollectiveSeries {
   Micros measured = 0, expected = 0;
   bool is_complete = true;
 
+  bool is_slow() const { return !operation.empty() && measured > kSlowFactor * expected; }
   std::string name() const {
     const std::string what(operation.empty() ? "a collective" : operation);
     return ranks.empty() ? what : what + " among " + ranks_text({ranks.begin(), ranks.end()});
@@ -178,7 +179,14 @@ void price_series(const TracedRun& run, const std::vector<CollectiveSeries>& all
 }  // namespace
 
 std::vector<Micros> expected_transfers(const TracedRun& run, Hardware* hardware) {
-  if (hardware == nullptr) return fastest_other_groups(run);
+  if (hardware == nullptr) {
+    // Another group can show that a group is slow, but not that it is healthy: both may be slow.
+    std::vector<Micros> fastest = fastest_other_groups(run);
+    for (const CollectiveSeries& series : series_of(run, fastest, true))
+      if (!series.is_slow())
+        for (const std::size_t m : series.meetings) fastest[m] = kNoExpectation;
+    return fastest;
+  }
   std::vector<Micros> expected;
   for (const MatchedTransfer& meeting : run.meetings) {
     const TracedCollective& what = run.collective(meeting);
@@ -197,9 +205,7 @@ Cause slow_collectives(const TracedRun& run, const std::vector<Micros>& expected
                   "Run nccl-tests on these ranks. Look for a slow link, a missing NIC or "
                   "GPUDirect RDMA switched off (NCCL_DEBUG=INFO)."};
   std::vector<CollectiveSeries> slow = series_of(run, expected, true);
-  std::erase_if(slow, [](const CollectiveSeries& series) {
-    return series.operation.empty() || series.measured <= kSlowFactor * series.expected;
-  });
+  std::erase_if(slow, [](const CollectiveSeries& series) { return !series.is_slow(); });
   for (const CollectiveSeries& series : slow)
     cause.evidence.push_back(
         "The " + series.name() + " has a bus bandwidth of " +
