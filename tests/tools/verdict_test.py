@@ -331,6 +331,11 @@ class ExitCodes(Case):
         run = self.stepcast("predict job.json --measured loop.log --fail-if slower", 8)
         self.assertRegex(run.stdout.split("\n\n")[0], "since step 81")
 
+    def test_a_late_slowdown_does_not_excuse_a_slow_median(self) -> None:
+        # The median is 1.3 times the prediction, but the mean only 1.1 times.
+        self.write("loop.log", loop_log([factor * self.time for factor in 110 * [1.3] + 45 * [0.8] + 45 * [0.9]]))
+        self.assertRegex(self.stepcast("predict job.json --measured loop.log").stdout, "^Slower than predicted")
+
     def test_a_check_cannot_pass_without_its_measurement(self) -> None:
         for options in ("--fail-if slower", "--measured 20GiB --fail-if slower",
                         f"--measured {self.time}s --fail-if slower,more-memory",

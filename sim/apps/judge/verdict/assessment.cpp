@@ -46,6 +46,10 @@ void add_sustained_verdict(Assessment& one, const Acceptance& acceptance) {
   const double mean = mean_wall_time(one.history.series, median.predicted),
                last = final_step_time(one.history), pace = std::max(mean, last);
   const auto crosses = [&](double limit) { return median.measured <= limit && pace > limit; };
+  // After a slow start, even a run that slows down again can have a pace below its median. That
+  // pace must not excuse the median.
+  for (const double limit : {median.high, kSlowRatio * median.predicted})
+    if (pace <= limit && median.measured > limit) return;
   if (!one.history.slows_down() && pace < kNotableExcess * median.measured &&
       !crosses(median.high) && !crosses(kSlowRatio * median.predicted) &&
       !(acceptance.tolerance && crosses(median.predicted * (1 + *acceptance.tolerance))))
