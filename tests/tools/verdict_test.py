@@ -309,6 +309,11 @@ class ExitCodes(Case):
         for other in (f"{self.time}s,oom", "20GiB,oom", "empty"):
             self.stepcast(f"{check} {other}", 8)
 
+    def test_a_small_slowdown_does_not_displace_a_worse_run(self) -> None:
+        self.write("loop.log", loop_log(100 * [self.time] + 100 * [1.08 * self.time]))
+        for other, headline in ((f"{0.5 * self.time}s", "^Faster"), ("job.json+oom", "^More memory")):
+            self.assertRegex(self.stepcast(f"predict job.json --measured loop.log --measured {other}").stdout, headline)
+
     def test_a_folder_names_what_it_skips(self) -> None:
         check = "validate job.json --measured logs --fail-if slower"
         self.write("logs/slurm-1.out", loop_log(30 * [self.time]))
