@@ -331,6 +331,14 @@ class ExitCodes(Case):
             self.write("loop.log", loop_log(30 * [self.time]) + f"Traceback (most recent call last):\n{error}\n")
             self.assertIn(headline, self.stepcast("validate job.json --measured loop.log --fail-if slower", 8).stdout)
 
+    def test_the_line_of_a_run_names_an_expected_lack_of_memory(self) -> None:
+        self.write("loop.log", loop_log(30 * [self.time]) + "torch.OutOfMemoryError: CUDA out of memory.\n")
+        # The capacity is inside the predicted interval of the memory.
+        capacity = int(1.2 * self.blind["peak_memory_bytes"])
+        notes = self.stepcast(f"explain job.json --set topology.device.memory_capacity={capacity}B "
+                              "--measured loop.log").stderr
+        self.assertIn("Memory: out of memory", " ".join(notes.split()))
+
     def test_a_late_slowdown_fails_although_the_median_is_inside(self) -> None:
         self.write("loop.log", loop_log(80 * [self.time] + 30 * [2 * self.time]))
         run = self.stepcast("predict job.json --measured loop.log --fail-if slower", 8)

@@ -251,7 +251,8 @@ std::string run_verdict_text(const Assessment& assessment) {
       assessment.is_mean_sustained ? ", with its stalls" : ", after its slowdown";
   std::string text = assessment.run->name + (assessment.sustained ? pace : "") + ": " +
                      (verdict.time ? time_verdict_text(*verdict.time) : "");
-  if (verdict.memory && (!verdict.time || verdict.memory_outcome() != Outcome::kInside))
+  if (verdict.memory &&
+      (!verdict.time || verdict.out_of_memory || verdict.memory_outcome() != Outcome::kInside))
     text += (verdict.time ? ". Memory: " : "") + memory_verdict_text(verdict);
   return text;
 }

@@ -9,8 +9,8 @@
 
 namespace stepcast {
 
-/// Returns the name of a run with its verdict. Memory is mentioned if the run has no time, or if
-/// its memory is outside the interval.
+/// Returns the name of a run with its verdict. Memory is mentioned if the run has no time, ran out
+/// of memory, or has a peak outside the interval.
 std::string run_verdict_text(const Assessment& assessment);
 
 /// Returns whether an answer should be about the first run, because it is a run of the job.
