@@ -155,6 +155,12 @@ class Causes(unittest.TestCase):
         self.assertFalse({"slow_nics", "attention_kernel", "cpu"} & set(excluded))
         self.assertAlmostEqual(excluded["lost_overlap"]["reach"], reach, places=3)
 
+    def test_offloaded_weights_do_not_rule_out_sharding(self) -> None:
+        job = {"model": "llama3-8b", "topology": "dgx-h100", "num_gpus": 16, "stack": "torchtitan",
+               "plan": {"zero_stage": 3}, "training": {"global_batch_size": 16, "seq_len": 8192}}
+        offloaded = step(job, "--set", "plan.offload=weights")
+        self.assertNotIn("sharding", codes(verdict(self.folder, job, offloaded)["ruled_out"]))
+
     def test_nvidia_smi_tells_one_slow_gpu_from_a_limit_on_all(self) -> None:
         for slow, code in (1, "slow_rank"), (4, "clock_limit"):
             # The job leaves GPUs 4 to 7 idle, and the last line is cut short.

@@ -48,7 +48,8 @@ struct CauseKind {
   Jitter jitter = {};
   std::string fix;
   std::vector<CauseForm> forms;
-  bool is_of_memory = false;  ///< It explains only memory, not time.
+  bool is_of_memory = false;     ///< It explains only memory, not time.
+  bool has_worse_forms = false;  ///< Its `forms` omit the worst cases, and so give no bound.
 };
 
 /// The codes of the hypotheses that the prediction is wrong, and that nothing is.

@@ -68,7 +68,8 @@ class CauseInference {
     constexpr double kRarePrior = 1.1;
     const bool is_spared = simulator_.is_expensive() && form.change && form.prior < kRarePrior;
     if (relevance * form.prior == 0) return;
-    if (is_spared || form.severities.points.size() > 1) unbounded_.insert(&cause);
+    if (is_spared || cause.has_worse_forms || form.severities.points.size() > 1)
+      unbounded_.insert(&cause);
     if (is_spared) return;
     const double time_ratio = discrepancy_.is_about_memory() ? 1 : discrepancy_.ratio();
     for (Hypothesis& hypothesis : hypotheses_of(cause, form, simulator_, time_ratio)) {

@@ -129,7 +129,9 @@ std::vector<CauseKind> plan_causes(const Scenario& scenario, const Report& repor
                  {0.5,
                   scenario.plan.replicas.offload == Offload::kNone ? "an offloaded optimizer"
                                                                    : "no offload",
-                  toggle_offload}}},
+                  toggle_offload}},
+       // Offloaded weights are not simulated, and cost much more than an offloaded optimizer.
+       .has_worse_forms = true},
       {.code = "optimizer_state",
        .name = "the optimizer's state",
        .scope = kSettings,
