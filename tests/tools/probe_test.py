@@ -118,6 +118,9 @@ class Choice(ProbeCase):
         self.assertLess(two_nodes["relative_sigma"], 0.9 * plan["after"]["relative_sigma"])
         self.assertEqual(plan["tools"], ["device-profile", "nccl-all_reduce", "nccl-all_gather", "nccl-reduce_scatter"])
 
+    def test_one_gpu_names_data_parallelism(self) -> None:
+        self.assertIn("data parallelism (the probes have one replica)", self.plan(FSDP, 1)["unmeasured"])
+
     def test_a_layer_that_does_not_fit_is_an_error(self) -> None:
         long = ["--set", "training.seq_len=2097152"]
         error = self.stepcast("probe", FSDP, *long, "--gpus", 1, "-o", self.folder, code=4).stderr

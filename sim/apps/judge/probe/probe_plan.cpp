@@ -188,6 +188,9 @@ std::vector<std::string> unmeasured_by(const ProbePlan& plan) {
       all.push_back(printed("%s parallelism over %.0f GPUs (the probes reach %.0f)", degree.first,
                             target.*degree.second, reached));
   }
+  const auto has_replicas = [](const Probe& probe) { return probe.scenario.plan.dp > 1; };
+  if (plan.target.plan.dp > 1 && std::ranges::none_of(plan.probes, has_replicas))
+    all.emplace_back("data parallelism (the probes have one replica)");
   if (plan.target.model.more_predictions > 0) all.emplace_back("multi-token prediction");
   if (plan.target.model.experts.are_used()) all.emplace_back("the expert load of a trained router");
   all.emplace_back("your data loader and checkpoints");
