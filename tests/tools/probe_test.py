@@ -183,6 +183,12 @@ class Script(ProbeCase):
         self.assertEqual(self.predicted(elsewhere, "--measured", self.folder)["step_time_s"],
                          self.predicted(elsewhere)["step_time_s"])
 
+    def test_a_failed_benchmark_is_a_failure(self) -> None:
+        self.plan(FSDP, 8)
+        self.install("all_gather_perf", "#!/bin/bash\nexit 1\n")
+        result = self.run_script([1] * 6)
+        self.assertEqual((result.returncode, "Done" in result.stdout), (1, False), result.stdout)
+
     def test_one_host_cannot_run_a_probe_of_two(self) -> None:
         self.plan(FSDP, 16)
         result = self.run_script(self.step_times(1))

@@ -187,7 +187,11 @@ train() {
 
 # tool NAME PROGRAM ARGUMENT...
 tool() {
-  if command -v "$2" > /dev/null; then measure "$@"; else echo "$1: skipped, $2 is not on PATH"; fi
+  if command -v "$2" > /dev/null; then
+    measure "$@" || failures=$((failures + 1))
+  else
+    echo "$1: skipped, $2 is not on PATH"
+  fi
 }
 
 # nccl_test NAME PROGRAM NODES GPUS_PER_NODE
