@@ -150,7 +150,9 @@ TEST_F(Diagnose, ATraceOfAnotherRunGetsNoVerdict) {
         << trace;
     EXPECT_TRUE(
         document({"t.json", "--scenario", "run.json"}).member("verdicts")->elements().empty());
-    EXPECT_EQ(diagnose(check).exit_code, 2) << trace;
+    const ProgramRun refused = diagnose(check);
+    EXPECT_EQ(refused.exit_code, 2) << trace;
+    EXPECT_NE(refused.err.find("of the traced run"), std::string::npos) << refused.err;
   }
 }
 

@@ -81,10 +81,12 @@ void require_traced_device(const TracedRun& run, const Hardware& hardware) {
                                        "; give the cluster of the traced run");
 }
 
-/// Throws if the traced step is not the scenario's step, with which `flag` compares it.
-void require_comparable_step(const Diagnosis& diagnosis, const std::string& flag) {
+/// Throws if a warning with one of `codes` shows that the traced step is not the scenario's step,
+/// with which `flag` compares it.
+void require_comparable_step(const Diagnosis& diagnosis, const std::string& flag,
+                             std::string_view codes) {
   for (const Note& warning : diagnosis.warnings)
-    if (is_listed(warning.code, "other_rank_count steps_without_optimizer"))
+    if (is_listed(warning.code, codes))
       throw Error(ErrorKind::kUsage,
                   flag + " needs whole steps and the scenario of the traced run: " + warning.text,
                   {flag});
@@ -178,8 +180,13 @@ int diagnose_command(const DiagnoseArguments& arguments) {
   const bool names_chip = diagnosis.device.find_first_of("0123456789") != std::string::npos;
   if (arguments.verdict.is_given() && names_chip && scenario->further_devices.empty())
     require_traced_device(run, *hardware);
-  if (arguments.verdict.is_given()) require_comparable_step(diagnosis, "--fail-if");
-  if (!arguments.stack_file.empty()) require_comparable_step(diagnosis, "--write-stack");
+  const std::string other_step = "other_rank_count steps_without_optimizer";
+  if (arguments.verdict.is_given() && !diagnosis.verdict->time)
+    require_comparable_step(
+        diagnosis, "--fail-if",
+        other_step + " single_process no_gpu_kernels other_form_factor other_device");
+  if (!arguments.stack_file.empty())
+    require_comparable_step(diagnosis, "--write-stack", other_step);
 
   if (!arguments.points_file.empty()) write_points(run, arguments.points_file);
   if (!arguments.profile_file.empty()) {
