@@ -309,6 +309,12 @@ class ExitCodes(Case):
         for other in (f"{self.time}s,oom", "20GiB,oom", "empty"):
             self.stepcast(f"{check} {other}", 8)
 
+    def test_a_further_condition_does_not_weaken_a_check(self) -> None:
+        self.write("loop.log", loop_log(30 * [self.time]))
+        runs = f"--measured loop.log --measured {self.time}s,{self.blind['peak_memory_bytes']}B"
+        for conditions, code in (("outside", 0), ("more-memory", 8), ("more-memory,outside", 8)):
+            self.stepcast(f"validate job.json {runs} --fail-if {conditions}", code)
+
     def test_a_small_slowdown_does_not_displace_a_worse_run(self) -> None:
         self.write("loop.log", loop_log(100 * [self.time] + 100 * [1.08 * self.time]))
         for other, headline in ((f"{0.5 * self.time}s", "^Faster"), ("job.json+oom", "^More memory")):

@@ -66,7 +66,8 @@ Acceptance VerdictArguments::acceptance() const {
   Acceptance acceptance{.slower = has("slower"),
                         .faster = has("faster"),
                         .more_memory = has("more-memory"),
-                        .less_memory = has("outside")};
+                        .less_memory = has("outside"),
+                        .needs_memory = std::ranges::count(conditions_, "more-memory") > 0};
   if (tolerance_.empty()) return acceptance;
   const auto percent =
       number_of<double>(tolerance_.substr(0, tolerance_.find_last_not_of(" %") + 1));

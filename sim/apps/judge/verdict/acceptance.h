@@ -15,6 +15,8 @@ inline bool has_comparable_memory(const Verdict& verdict) {
 struct Acceptance {
   /// The deviations that fail a run.
   bool slower = false, faster = false, more_memory = false, less_memory = false;
+  /// Whether every log must give a peak memory. `outside` checks only the peaks that logs give.
+  bool needs_memory = false;
   /// The allowed relative deviation from the prediction. If unset, the 90 % interval applies.
   std::optional<double> tolerance = {};
 

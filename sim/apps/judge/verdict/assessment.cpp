@@ -77,8 +77,7 @@ std::string failure_of_run(const Assessment& one, std::span<const Assessment> al
   if ((acceptance.slower || acceptance.faster) && !has_time(one) &&
       (is_outside || std::ranges::any_of(all, has_time)))
     return "its log gives no step time";
-  if (acceptance.more_memory && !is_outside && !has_memory(one) &&
-      std::ranges::any_of(all, has_memory))
+  if (acceptance.needs_memory && !has_memory(one) && std::ranges::any_of(all, has_memory))
     return "its log gives no comparable peak memory";
   return "";
 }
