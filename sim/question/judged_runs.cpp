@@ -87,7 +87,7 @@ void note_verdicts(const MeasuredRuns& all, Notes& notes) {
   for (const Assessment& one : assessments_of(all)) {
     const MeasuredRun& run = *one.run;
     const Verdict& verdict = one.decisive_verdict();
-    if (all.runs.size() > kMaxListed && verdict.is_as_predicted()) {
+    if (all.runs.size() > kMaxListed && verdict.is_healthy()) {
       ++unlisted;
       continue;
     }

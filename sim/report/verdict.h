@@ -46,6 +46,7 @@ struct Verdict {
   }
   bool is_slow() const { return time && time->ratio() > kSlowRatio; }
   bool is_as_predicted() const { return is_inside() && !is_slow(); }
+  bool is_healthy() const { return is_as_predicted() && !out_of_memory; }
   /// Returns the outcome that texts state. Checks and released JSON keys use time_outcome().
   Outcome stated_time_outcome() const { return is_slow() ? Outcome::kAbove : time_outcome(); }
 };

@@ -341,9 +341,11 @@ class ExitCodes(Case):
         self.write("loop.log", loop_log(30 * [self.time]) + "torch.OutOfMemoryError: CUDA out of memory.\n")
         # The capacity is inside the predicted interval of the memory.
         capacity = int(1.2 * self.blind["peak_memory_bytes"])
-        notes = self.stepcast(f"explain job.json --set topology.device.memory_capacity={capacity}B "
-                              "--measured loop.log").stderr
-        self.assertIn("Memory: out of memory", " ".join(notes.split()))
+        # With many runs, those that are as predicted are only counted.
+        for others in "", "".join(f" --measured {factor * self.time}s" for factor in (1.01, 1.02, 1.03)):
+            notes = self.stepcast(f"explain job.json --set topology.device.memory_capacity={capacity}B "
+                                  f"--measured loop.log{others}").stderr
+            self.assertIn("Memory: out of memory", " ".join(notes.split()))
 
     def test_a_late_slowdown_fails_although_the_median_is_inside(self) -> None:
         self.write("loop.log", loop_log(80 * [self.time] + 30 * [2 * self.time]))

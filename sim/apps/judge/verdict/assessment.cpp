@@ -102,7 +102,7 @@ std::vector<Assessment> assessments_of(const MeasuredRuns& all, const Acceptance
   std::ranges::stable_sort(assessments, std::ranges::greater(), [](const Assessment& one) {
     const Verdict& verdict = one.decisive_verdict();
     return std::tuple(one.run->is_of_job && !one.run->is_superseded, !one.failure.empty(),
-                      needs_causes(one), verdict.out_of_memory || !verdict.is_as_predicted(),
+                      needs_causes(one), !verdict.is_healthy(),
                       verdict.time ? verdict.time->ratio() : 0);
   });
   return assessments;

@@ -207,11 +207,11 @@ LabeledLines listed_verdicts(std::span<const Assessment> runs, const char* label
     lines.emplace_back(lines.empty() ? label : "", run_verdict_text(one));
   const std::span rest = runs.subspan(listed);
   const auto outside = std::ranges::count_if(
-      rest, [](const Assessment& one) { return !one.decisive_verdict().is_as_predicted(); });
+      rest, [](const Assessment& one) { return !one.decisive_verdict().is_healthy(); });
   if (!rest.empty())
     lines.emplace_back("", counted(std::ssize(rest), "more run") + ", of which " +
                                (outside == 0 ? "none" : std::to_string(outside)) +
-                               " slow or outside the interval" +
+                               " slow, out of memory or outside the interval" +
                                or_for_form("; --verbose lists them"));
   return lines;
 }
