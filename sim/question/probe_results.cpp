@@ -1,6 +1,7 @@
 #include "sim/question/probe_results.h"
 
 #include <filesystem>
+#include <set>
 
 #include "sim/apps/interop/importers/logs/gpu_name.h"
 #include "sim/apps/judge/probe/probe_folder.h"
@@ -112,6 +113,16 @@ std::optional<std::vector<std::string>> measured_profiles(const std::string& fol
                {{"folder", folder}, {"measured_on", target.topology.name}, {"topology", cluster}});
     return std::nullopt;
   }
+  std::set<std::string> failures;
+  for (const std::filesystem::path file : std::filesystem::directory_iterator(folder))
+    if (file.extension() == kFailureExtension && is_beside_probes(file)) failures.insert(file);
+  for (const std::string& file : failures)
+    notes.warn("failed_benchmark",
+               file +
+                   ": this measurement failed, so the prediction lacks it; fix the error in "
+                   "that file, and start " +
+                   std::string(kProbeRunScript) + " again",
+               {{"file", file}});
   std::vector<std::string> changes;
   const auto add_profile = [&](std::string_view name, const std::string& field) {
     if (!std::filesystem::exists(result_file(folder, name, ".log"))) return;

@@ -186,8 +186,9 @@ class Script(ProbeCase):
     def test_a_failed_benchmark_is_a_failure(self) -> None:
         self.plan(FSDP, 8)
         self.install("all_gather_perf", "#!/bin/bash\nexit 1\n")
-        result = self.run_script([1] * 6)
+        result = self.run_script(self.step_times(1))
         self.assertEqual((result.returncode, "Done" in result.stdout), (1, False), result.stdout)
+        self.assertIn("nccl-all_gather.failed", self.stepcast("predict", FSDP, "--measured", self.folder).stderr)
 
     def test_one_host_cannot_run_a_probe_of_two(self) -> None:
         self.plan(FSDP, 16)
