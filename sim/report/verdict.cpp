@@ -142,17 +142,16 @@ std::string verdict_headline(const Verdict& verdict) {
   constexpr std::array kTimes = {"As predicted", "Slower than predicted", "Faster than predicted"};
   constexpr std::array kSizes = {"Memory as predicted", "More memory than predicted",
                                  "Less memory than predicted"};
-  const Outcome time = verdict.time_outcome(), memory = verdict.memory_outcome();
+  const Outcome time = verdict.stated_time_outcome(), memory = verdict.memory_outcome();
   if (verdict.time && !verdict.out_of_memory &&
       (time != Outcome::kInside || memory == Outcome::kInside)) {
     const ShownUnit unit = judged_time_unit(*verdict.time);
     const std::string figures = measured_time_text(*verdict.time) + " per step" +
                                 against_prediction(*verdict.time, unit) + " " +
                                 unit.likely(verdict.time->p10, verdict.time->p90);
-    const Outcome stated = verdict.stated_time_outcome();
-    return stated == Outcome::kInside && is_inconclusive(verdict)
+    return time == Outcome::kInside && is_inconclusive(verdict)
                ? "Inconclusive: " + figures + ", but inside its wide 90 % interval."
-               : kTimes[static_cast<std::size_t>(stated)] + (": " + figures) + ".";
+               : kTimes[static_cast<std::size_t>(time)] + (": " + figures) + ".";
   }
   if (!verdict.memory || verdict.partial_memory != PartialMemory::kNo)
     return "No verdict: the run has no measurement that is comparable with the prediction.";

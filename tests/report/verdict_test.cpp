@@ -62,6 +62,12 @@ TEST(Verdict, AFailureIsJudgedWhicheverRankAndStepLoggedAPeak) {
   EXPECT_TRUE(headline.starts_with("Memory as predicted")) << headline;
 }
 
+TEST(Verdict, LessMemoryDoesNotHideASlowStep) {
+  const JudgedValue time{.measured = 1.3, .predicted = 1, .low = 0.6, .high = 1.6};
+  const JudgedValue memory{.measured = 1e10, .predicted = 4e10, .low = 3e10, .high = 5e10};
+  EXPECT_TRUE(verdict_headline({.time = time, .memory = memory}).starts_with("Slower"));
+}
+
 TEST(Verdict, OnMemorySaysWhatIsLeftOutOrTrained) {
   const auto answer = [](const std::vector<std::string>& changes, Detail detail) {
     const Scenario scenario = scenario_to_judge(changes);

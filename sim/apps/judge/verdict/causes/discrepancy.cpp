@@ -34,7 +34,7 @@ Discrepancy::Discrepancy(const MeasuredRun& run) : run_(run), verdict_(run.verdi
       first_step = slowdown->step;
     }
   }
-  const bool time_differs = before_ || verdict_.time_outcome() != Outcome::kInside;
+  const bool time_differs = before_ || verdict_.stated_time_outcome() != Outcome::kInside;
   is_about_memory_ =
       !verdict_.time || verdict_.out_of_memory || (!time_differs && !verdict_.is_inside());
 
