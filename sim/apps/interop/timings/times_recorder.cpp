@@ -447,6 +447,7 @@ void TimesRecorder::close_record() {
       }));
     builder = &builders_.emplace_back(open_key_, SeriesBuilder()).second;
     builder->series().run = open_.run;
+    builder->series().first_line = open_.line;
     builder->series().is_evaluation = open_.mentions != Kind::kTraining && !open_.has_loss;
   }
   open_.has_loss |= open_.mentions == Kind::kTraining && open_.find(FieldRole::kLoss) != nullptr;
@@ -504,9 +505,9 @@ void TimesRecorder::note_peaks() {
              known.meaning.unit.scale == field.meaning->unit.scale;
     });
     if (peak != times_.peaks.end())
-      peak->value = std::max(peak->value, field.value);
+      *peak = {std::move(peak->meaning), std::max(peak->value, field.value), line_};
     else if (times_.peaks.size() < kMaxPeaks)
-      times_.peaks.push_back({*field.meaning, field.value});
+      times_.peaks.push_back({*field.meaning, field.value, line_});
   }
 }
 

@@ -15,6 +15,7 @@ struct BarDrawing;
 struct LoggedPeak {
   FieldMeaning meaning = {};
   double value = 0;
+  std::int64_t last_line = 0;  ///< the last line that has the field
 };
 
 struct LoggedTimes {
