@@ -97,6 +97,16 @@ void skip_deviation(std::string_view& text) {
   text = rest;
 }
 
+/// Removes the word of "60 GB reserved / 80 GB total", which would otherwise name the next size.
+void skip_word_after_size(std::string_view& text) {
+  std::string_view rest = text;
+  if ((take_prefix(rest, " reserved ") || take_prefix(rest, " cached ") ||
+       take_prefix(rest, " peak ")) &&
+      (rest.starts_with("of ") || rest.starts_with("out of ") || rest.starts_with('/') ||
+       (rest.starts_with('(') && digits_at(rest, 1) > 0)))
+    text = rest;
+}
+
 bool ends_with_preposition(std::string_view label) {
   return label.ends_with(" for") || label.ends_with(" last") || label.ends_with(" per") ||
          label.ends_with(" over");
@@ -335,6 +345,8 @@ std::optional<LogField> FieldScanner::take_field(std::string_view label, std::st
   if (field.meaning->unit.measure == MeasuredUnit::Measure::kTime &&
       field.meaning->role != FieldRole::kRemainingTime)
     field.meaning = &take_span(label, unit, text, place);
+  if (field.meaning->unit.measure == MeasuredUnit::Measure::kMemory && !unit.empty())
+    skip_word_after_size(text);
   if (field.meaning->name.empty() && field.resolution < 1 && is_unix_time(field.value))
     field.meaning = &meaning(kStampName);
   field.value *= field.meaning->multiplier;
