@@ -403,7 +403,7 @@ std::string FieldScanner::take_inner_count(std::string_view label, bool is_brack
 }
 
 /// Adds each number of "time (data/total): 0.1/2.0 s" under its own name. Returns false unless
-/// `label` lists as many names as `text` has speeds.
+/// `label` lists as many names as `text` has speeds or memory sizes.
 bool FieldScanner::add_listed_fields(std::string_view label, std::string_view& text,
                                      LogRecord& record) {
   const std::size_t slash = label.rfind('/');
@@ -417,7 +417,13 @@ bool FieldScanner::add_listed_fields(std::string_view label, std::string_view& t
   if (values.size() < 2) return false;
   const std::vector<std::string> names = split_at(list, "/");
   const std::string_view suffix = rest;
-  if (names.size() != values.size() || !take_suffix(label, meaning(label), rest).unit.is_speed() ||
+  // "mem cur/peak: 20/50 GB" lists two sizes, but "memory/peak: 50/80 GB" has one and the capacity.
+  const auto names_memory = [](std::string_view name) {
+    return has_listed_word(name_words(name), "mem memory vram");
+  };
+  if (names.size() != values.size() ||
+      !(take_suffix(label, meaning(label), rest).unit.is_speed() ||
+        (names_memory(label) && !names_memory(list))) ||
       rest.empty())
     return false;
   const std::string unit(suffix.begin(), rest.begin());
