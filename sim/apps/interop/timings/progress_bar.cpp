@@ -60,6 +60,8 @@ bool read_bar_times(std::string_view text, BarDrawing& drawing) {
   if (!is_inverted && !unit.ends_with("/s")) return false;
   drawing.unit = bare_line(unit.substr(is_inverted ? 2 : 0, unit.size() - 2));
   if (rate) drawing.seconds_per_step = is_inverted || *rate < 0.005 ? *rate : 1 / *rate;
+  if (!is_inverted && drawing.seconds_per_step > 1)
+    drawing.resolution = 0.01 * drawing.seconds_per_step * drawing.seconds_per_step;
   drawing.postfix = text.substr(unit.size());
   return true;
 }

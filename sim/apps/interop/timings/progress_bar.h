@@ -13,6 +13,9 @@ struct BarDrawing {
   std::int64_t step = 0, total = 0;  ///< `total` is 0 if the bar has none
   double elapsed = 0;                ///< the time since the bar started, in whole seconds
   double seconds_per_step = 0;       ///< tqdm's moving average; 0 if it is not shown
+  /// The value of the last digit of a rate below 1/s, in seconds per step; 0 for any other speed.
+  /// tqdm inverts such a rate, but Lightning shows 8 s as "0.12it/s".
+  double resolution = 0;
   std::string_view label = {}, unit = {};
   std::string_view postfix = {};  ///< the values after the speed, with their final delimiter
   std::string_view rest = {};     ///< other output that follows the bar on its line

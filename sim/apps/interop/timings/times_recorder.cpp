@@ -254,7 +254,8 @@ void TimesRecorder::add_bar(const BarDrawing& bar, bool is_nested) {
   scanned_.add({&scanner_.meaning(counts_samples ? "samples seen" : "progress bar"),
                 static_cast<double>(bar.step), 1, static_cast<double>(bar.total)});
   scanned_.add({&scanner_.meaning("elapsed", "s"), bar.elapsed, 1});
-  scanned_.add({&scanner_.meaning("", "s/it"), speed});
+  scanned_.add(
+      {&scanner_.meaning("", "s/it"), speed, std::isnan(speed) ? INFINITY : bar.resolution});
   if (bar.label.ends_with(':')) scanner_.scan(bar.label, scanned_);
   RecordPlace place{.counter = kBarCounter, .epoch = headings_};
   // A label that begins with a fraction, such as "3/100", counts epochs.

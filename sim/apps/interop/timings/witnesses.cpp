@@ -196,7 +196,8 @@ Witness decide_with_clock(const SeriesTimeline& timeline, std::span<const Witnes
         series.is_bar && witness.column == kBarSpeed) {
       // The smoothing of a bar can be undone only from all of its drawings.
       const bool is_merged = std::ranges::max(series.rows, {}, &SeriesRow::reports).reports > 1;
-      return is_merged || !timeline.bar_follows_clock() ||
+      const bool is_coarse = witness.rounding > std::max(0.01, clock.rounding);
+      return is_merged || is_coarse || !timeline.bar_follows_clock() ||
                      (is_mean && factor_between(witness.seconds(), clock.seconds()) > 1.02)
                  ? clock
                  : witness;
