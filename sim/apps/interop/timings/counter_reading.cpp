@@ -72,14 +72,14 @@ bool may_count_epochs(const SeriesTimeline& timeline, double seconds) {
                             least * (evaluates_often ? kSlowdownWithEvaluations : kSlowdown));
 }
 
-CounterReading steps_or_epochs(const RecordSeries& series, std::span<const StatedReading> stated) {
+CounterReading steps_or_epochs(const RecordSeries& series, std::span<const StatedReading> stated,
+                               const std::string& sign) {
   for (const StatedReading& reading : stated)
     if (reading.steps_per_epoch > 0) return {.counts_per_step = 1 / reading.steps_per_epoch};
   return {Counts::kSteps,
           warning_note("counter_may_count_epochs",
-                       counter_name(series) +
-                           " is taken to count optimizer steps, but is slow enough to "
-                           "count epochs; confirm it with --measured-as steps, or state "
+                       counter_name(series) + " is taken to count optimizer steps, but " + sign +
+                           "; confirm it with --measured-as steps, or state "
                            "an epoch's length, as in --measured-as 500steps/epoch")};
 }
 
@@ -170,7 +170,10 @@ CounterReading what_is_counted(const SeriesTimeline& timeline, const LogHints& h
                                "it advances by whole batches, and too fast for steps");
   if (is_named_for_steps) return {Counts::kSteps};
   if (chosen->is_clock() && may_count_epochs(timeline, chosen->seconds()))
-    return steps_or_epochs(series, stated);
+    return steps_or_epochs(series, stated, "is slow enough to count epochs");
+  if (const auto epoch = series.column_of(FieldRole::kEpoch);
+      series.is_bar && epoch && timeline.median_increase(*epoch) == 1)
+    return steps_or_epochs(series, stated, "advances once per epoch");
   if (job.may_accumulate &&
       (known == Counts::kMicrobatches || role == FieldRole::kBatchCounter ||
        series.column_of(FieldRole::kEpoch)) &&

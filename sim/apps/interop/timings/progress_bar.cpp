@@ -69,7 +69,7 @@ bool read_bar_times(std::string_view text, BarDrawing& drawing) {
 }  // namespace
 
 bool BarDrawing::counts_epochs() const {
-  return unit.starts_with("epoch") || is_listed(name_key(label), "epoch *epochs");
+  return name_key(unit).starts_with("epoch") || is_listed(name_key(label), "epoch *epochs");
 }
 
 bool BarDrawing::is_of_other_work() const {
@@ -89,7 +89,7 @@ bool BarDrawing::is_of_other_work() const {
       !has_listed_word(name_words(postfix), "*loss"))
     return true;
   return !unit.empty() && !is_listed(name_key(unit), "it iter* step* batch* minibatch* update*") &&
-         (unit.starts_with("epoch") || !has_listed_word(words, "train* epoch"));
+         (counts_epochs() || !has_listed_word(words, "train* epoch"));
 }
 
 std::optional<BarDrawing> parse_bar(std::string_view line) {
