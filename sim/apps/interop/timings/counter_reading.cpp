@@ -57,6 +57,29 @@ FieldRole counter_role(const RecordSeries& series) {
   return series.counter ? series.columns[*series.counter].meaning.role : FieldRole::kOther;
 }
 
+/// Reads a counter of the samples or tokens of all GPUs. Such a counter advances by the
+/// microbatches of all GPUs, so one that advances by those of only some may belong to one rank.
+CounterReading counter_of_amount(const SeriesTimeline& timeline, Counts counts) {
+  const RecordSeries& series = timeline.series();
+  const TimedJob& job = timeline.job();
+  const double stride = timeline.steps_per_report(),
+               batch = (counts == Counts::kSamples ? job.samples : job.tokens) / job.microbatches;
+  // A bar's counts may be rounded, as in "1.25k", which only lengthens its strides.
+  const bool is_partial = series.is_bar
+                              ? stride < batch
+                              : series.counter && series.columns[*series.counter].resolution <= 1 &&
+                                    std::fmod(stride, batch) != 0;
+  if (!is_partial || std::fmod(stride, batch / job.gpus) != 0) return {counts};
+  return {
+      counts,
+      warning_note(
+          "counter_is_not_steps",
+          counter_name(series) + " is taken to count the work of all GPUs, but advances by " +
+              with_thousands(stride) + ", which is no multiple of their batch of " +
+              with_thousands(batch) +
+              "; if it counts that of one rank, give the speed itself, as in --measured 1.25s")};
+}
+
 /// Returns whether the counter may count epochs, as the "step" of TensorBoard often does: it rises
 /// by one, and a count takes far longer than the FLOPs of a step.
 bool may_count_epochs(const SeriesTimeline& timeline, double seconds) {
@@ -139,10 +162,10 @@ CounterReading what_is_counted(const SeriesTimeline& timeline, const LogHints& h
   const TimedJob& job = timeline.job();
   const FieldRole role = counter_role(series);
   if (const Counts counts = counts_stated_in(stated); counts != Counts::kUnstated) return {counts};
-  if (role == FieldRole::kSampleCounter) return {Counts::kSamples};
-  if (role == FieldRole::kTokenCounter) return {Counts::kTokens};
+  if (role == FieldRole::kSampleCounter) return counter_of_amount(timeline, Counts::kSamples);
+  if (role == FieldRole::kTokenCounter) return counter_of_amount(timeline, Counts::kTokens);
   const Counts known = counts_stated_in(known_readings(series));
-  if (known == Counts::kSamples) return {known};
+  if (known == Counts::kSamples) return counter_of_amount(timeline, known);
   if (hints.has_step_timer || (series.is_bar && hints.has_step_bar)) return {Counts::kSteps};
   const std::vector<Witness> witnesses = witnesses_of(timeline, stated, false);
   std::vector<Note> ignored;
