@@ -103,8 +103,15 @@ std::vector<UnitSpan> possible_spans(const SeriesTimeline& timeline, const Witne
   std::vector<UnitSpan> spans = {logs_microbatches ? UnitSpan::kMicrobatch : UnitSpan::kStep};
   // Beside a counter of microbatches and one of steps, only its name says which a time belongs to.
   if (logs_microbatches && series.counter && timeline.median_increase(*series.counter) == 1) {
-    if (has_listed_word(name_words(witness.meaning.name), "step steps")) spans.clear();
-    if (spans.empty() || witness.meaning.clarity != Clarity::kPerStep)
+    const bool counts_iterations =
+        series.columns[*series.counter].meaning.role == FieldRole::kIterationCounter;
+    const bool names_steps = has_listed_word(
+        name_words(witness.meaning.name), counts_iterations ? "step steps it iter*" : "step steps");
+    // In "step 40 global_step 10", that name fits both counters.
+    const auto step = series.column_of(FieldRole::kStepCounter);
+    const bool names_both = !witness.is_selected && step && timeline.median_increase(*step) > 1;
+    if (names_steps && !names_both) spans.clear();
+    if (names_steps || witness.meaning.clarity != Clarity::kPerStep)
       spans.push_back(UnitSpan::kStep);
   }
   if (is_time && unit.span == UnitSpan::kUnstated) {
