@@ -99,7 +99,8 @@ std::string_view take_last_name(std::string_view& text) {
 /// Like take_last_name(), but skips qualifiers, as in "loss (train)" and "loss at step 10".
 std::string_view take_metric_name(std::string_view& text) {
   std::string_view name = take_last_name(text);
-  while (is_listed(name, "tensor Array array np.float* is avg avg) mean value train train)"))
+  while (is_listed(lower_case(name),
+                   "tensor array np.float* is avg avg) mean total value train train) per token"))
     name = take_last_name(text);
   std::string_view before = text;
   if (leading_number(name).empty() ||
