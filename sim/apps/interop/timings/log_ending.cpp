@@ -96,12 +96,21 @@ std::string_view take_last_name(std::string_view& text) {
   return name;
 }
 
-/// Like take_last_name(), but skips qualifiers, as in "loss (train)" and "loss at step 10".
+/// Like take_last_name(), but skips qualifiers, as in "loss avg" and "loss at step 10". A qualifier
+/// in parentheses stays in the name, since it may be "(eval)".
 std::string_view take_metric_name(std::string_view& text) {
+  const std::string_view all = text;
   std::string_view name = take_last_name(text);
-  while (is_listed(lower_case(name),
-                   "tensor array np.float* is avg avg) mean total value train train) per token"))
+  while (
+      is_listed(lower_case(name), "tensor array np.float* is avg mean total value train per token"))
     name = take_last_name(text);
+  if (const std::size_t open = text.rfind('(');
+      name.ends_with(')') && open != std::string_view::npos) {
+    const std::size_t end = text.size() + name.size();
+    text = text.substr(0, open);
+    take_last_name(text);
+    return all.substr(text.size(), end - text.size());
+  }
   std::string_view before = text;
   if (leading_number(name).empty() ||
       !is_listed(take_last_name(before), "step iter* batch epoch") ||
@@ -122,7 +131,7 @@ bool has_warning_tag(std::string_view text) {
 
 bool is_nonfinite_loss(std::string_view name, std::string_view value) {
   if (value.empty() || is_ascii_digit(value[0]) ||
-      !is_listed(lower_case(value), "nan -nan inf -inf infinity -infinity"))
+      !is_listed(lower_case(value), "nan -nan nan/nan inf -inf infinity -infinity"))
     return false;
   std::string words = lower_case(name);
   std::ranges::replace_if(
@@ -133,7 +142,9 @@ bool is_nonfinite_loss(std::string_view name, std::string_view value) {
     if (is_listed(word,
                   "best* lowest min max prev* scale* clip* threshold eval* val valid* test if"))
       return false;
-    is_loss |= is_listed(word, "*loss loss* nll xent");
+    is_loss |= is_listed(word, "*loss loss* nll xent") ||
+               // A perplexity overflows while its loss is finite.
+               (is_listed(word, "ppl perplexity") && lower_case(value).ends_with("nan"));
   }
   return is_loss;
 }
@@ -153,7 +164,7 @@ void LogEnding::check_losses(std::string_view text, std::int64_t line) {
     const bool is_setting =
         !has_trained_ && is_inf && !has_any_phrase(lower_case(text), {"step", "iter", "epoch"});
     if (is_setting || has_any_phrase(text, {"<?, ?", "validation loss at"})) continue;
-    const std::string_view value = text.substr(at, text.find_first_of(" \t,;|\"'()]}.!", at) - at);
+    const std::string_view value = text.substr(at, text.find_first_of(" \t,;|\"'()]}>.!", at) - at);
     std::string_view before = text.substr(0, at), name = take_metric_name(before);
     // Megatron-LM only counts such losses, and Transformers logs them as 0.
     const bool is_hidden = name == "of"
