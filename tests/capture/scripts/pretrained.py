@@ -12,6 +12,11 @@ if sys.argv[1] == "spread":
                                                         device_map={"": "cpu"}, output_loading_info=True)
     assert bert.pooler is None and len(bert.encoder.layer) == 2 and bert.device.type == "cpu"
     assert not info["missing_keys"]
+    tower = {"hidden_size": 8, "num_hidden_layers": 1, "num_attention_heads": 1}
+    config = transformers.CLIPConfig(text_config=tower, vision_config=tower)
+    config.text_config.torch_dtype = torch.bfloat16  # The model's own configuration states no dtype.
+    config.save_pretrained("clip")
+    assert transformers.CLIPModel.from_pretrained("clip", torch_dtype="auto").text_projection.weight.element_size() == 2
     try:
         transformers.AutoModel.from_pretrained("bert", misspelled=True)
     except TypeError as error:

@@ -183,13 +183,15 @@ def _release_of_transformers() -> tuple[int, ...]:
 def _dtype_option(config: Any, own: Options, is_quantized: bool, release: tuple[int, ...]) -> Options:
     """Returns the one keyword that gives _from_config() the dtype in which this release loads the model."""
     key = "dtype" if release >= (4, 56) else "torch_dtype"
+    parts = [config, *filter(None, (getattr(config, name) for name in getattr(config, "sub_configs", ())))]
+    # Without a dtype in the configuration, "auto" takes that of the stored weights. Qwen3-VL states it only for a part.
+    stored = next(filter(None, (getattr(part, key, None) for part in parts)), None)
     if release >= (5, 0):
-        return {key: _dtype_of(own, config.dtype, "auto")}
-    dtype = _dtype_of(own, getattr(config, key), torch.float16 if is_quantized else None) or torch.get_default_dtype()
+        return {key: _dtype_of(own, stored, "auto")}
+    dtype = _dtype_of(own, stored, torch.float16 if is_quantized else None) or torch.get_default_dtype()
     # The parts of a multimodal model would otherwise get the dtypes of their own configurations.
-    for part in (config, *(getattr(config, name) for name in config.sub_configs)) if release >= (4, 49) else ():
-        if part is not None:
-            setattr(part, key, dtype)
+    for part in parts if release >= (4, 49) else ():
+        setattr(part, key, dtype)
     if is_quantized:
         config._pre_quantization_dtype = dtype  # Attention layers cast their inputs to it for FlashAttention.
     return {key: dtype}
