@@ -26,6 +26,17 @@ class WithOwnHead(transformers.Qwen2PreTrainedModel):
         self.post_init()
 
 
+class WithOwnLoss(transformers.Qwen2ForCausalLM):
+    def forward(self, input_ids: torch.Tensor, labels: torch.Tensor) -> tuple[torch.Tensor, ...]:
+        fused, plain = super().forward(input_ids, labels=labels), super().forward(input_ids)
+        return 2 * fused.loss, fused.logits, plain.logits
+
+
+def apply_rotary_pos_emb(x: torch.Tensor) -> torch.Tensor:
+    """Has the name of a function that Liger replaces, but only in Transformers."""
+    return x
+
+
 def built(model_type: str) -> torch.nn.Module:
     config = transformers.AutoConfig.for_model(model_type, **SIZES)
     return transformers.AutoModelForCausalLM.from_config(config).cuda().bfloat16().train()
@@ -55,11 +66,16 @@ for model_type in ("gpt2", "granite"):
 assert patched("gemma4_text")(tokens, labels=tokens).logits is None  # It has its own RoPE, and norms without weights.
 assert "forward" not in vars(patched("gemma", geglu=False).model.layers[0].mlp)
 apply_liger_kernel_to_llama()
-assert "forward" in vars(built("llama")) and "forward" not in vars(built("mistral"))
+assert built("llama")(tokens, labels=tokens).logits is None
+assert built("mistral")(tokens, labels=tokens).logits is not None
+reward = transformers.LlamaForSequenceClassification(transformers.LlamaConfig(**SIZES))
+assert "forward" in vars(reward.model.layers[0].mlp)
 apply_liger_kernel_to_qwen2()
 rope = modeling_qwen2.apply_rotary_pos_emb
 assert Derived(DerivedConfig(**SIZES)).cuda().bfloat16().train()(tokens, labels=tokens).logits is None
 assert modeling_qwen2.apply_rotary_pos_emb is not rope and "forward" not in vars(WithOwnHead(DerivedConfig(**SIZES)))
+_, fused_logits, plain_logits = WithOwnLoss(DerivedConfig(**SIZES)).cuda().bfloat16().train()(tokens, labels=tokens)
+assert fused_logits is None and plain_logits.shape == (2, 16, 512) and apply_rotary_pos_emb(tokens) is tokens
 
 head, hidden = torch.nn.Linear(64, 512).cuda(), torch.randn(32, 64, device="cuda", requires_grad=True)
 losses = LigerFusedLinearCrossEntropyLoss(reduction="none")(head.weight, hidden, tokens.flatten(), head.bias)

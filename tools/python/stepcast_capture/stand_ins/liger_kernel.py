@@ -3,13 +3,14 @@ cross-entropy."""
 from __future__ import annotations
 
 import functools
+import inspect
 import sys
 import types
 from typing import Any
 
 import torch
 
-from stepcast_capture.patching import Call, replace_if_present, replaces
+from stepcast_capture.patching import Call, replace, replace_if_present, replaces
 from stepcast_capture.stand_in import ignore_option, launch
 
 SUBMODULES = "transformers transformers.monkey_patch transformers.fused_linear_cross_entropy"
@@ -108,17 +109,17 @@ class LigerFusedLinearCrossEntropyLoss(torch.nn.Module):
         return types.SimpleNamespace(loss=loss, z_loss=z_loss, token_accuracy=accuracy, predicted_tokens=tokens)
 
 
-def _with_fused_loss(model: Any, *args: Any, labels: Tensor = None, skip_logits: bool | None = None,
+def _with_fused_loss(forward: Any, model: Any, labels: Tensor = None, skip_logits: bool | None = None,
                      **options: Any) -> Any:
     for option in ("return_token_accuracy", "use_token_scaling"):
         options.pop(option, None)
     shifted = options.pop("shift_labels", None)
     targets = labels if shifted is None else shifted
     if targets is None or not (model.training if skip_logits is None else skip_logits):
-        return type(model).forward(model, *args, labels=targets, **options)
+        return forward(model, labels=targets, **options)
     returns_tuple = options.pop("return_dict", None) is False
     model.lm_head.forward = lambda hidden: hidden
-    output = type(model).forward(model, *args, **options)
+    output = forward(model, **options)
     del model.lm_head.forward
     loss = LigerFusedLinearCrossEntropyLoss().forward(model.lm_head.weight, output.logits.flatten(0, 1),
                                                       targets.flatten())
@@ -128,12 +129,21 @@ def _with_fused_loss(model: Any, *args: Any, labels: Tensor = None, skip_logits:
     return tuple(fields.values()) if returns_tuple else type(output)(**fields)
 
 
+@functools.cache
+def _fused_forward(kind: Any) -> Any:
+    """Returns the replacement for the forward() of a class with an LM head."""
+    original = kind.forward
+    names = list(inspect.signature(original).parameters)[1:]
+    return functools.wraps(original)(
+        lambda model, *args, **options: _with_fused_loss(original, model, **dict(zip(names, args)), **options))
+
+
 def _family_of(model: Any) -> str:
     model_type: str = getattr(getattr(model, "config", None), "model_type", "")
     return model_type.partition("_text")[0]
 
 
-def _patch(model: Any, family: str, options: dict[str, Any]) -> None:
+def _patch(model: Any, family: str, options: dict[str, Any], patches_class: bool = False) -> None:
     switches = {"rope": True, "rms_norm": True, "fused_linear_cross_entropy": True, **OTHER_DEFAULTS.get(family, {}),
                 **options}
     ignore_option("Liger's cross_entropy", switches.get("cross_entropy"))
@@ -145,12 +155,17 @@ def _patch(model: Any, family: str, options: dict[str, Any]) -> None:
             module.forward = types.MethodType(
                 lambda mlp, x: mlp.down_proj(_Fused.apply("swiglu", mlp.gate_proj(x), mlp.up_proj(x))), module)
     inner = getattr(model, "get_base_model", lambda: model)()  # the model inside PEFT's wrapper
-    for base in type(inner).__mro__ if switches["rope"] else ():
+    bases = [base for base in type(inner).__mro__ if base.__module__.startswith("transformers.models.")]
+    for base in bases if switches["rope"] else ():
         replace_if_present(sys.modules[base.__module__], apply_rotary_pos_emb=lambda q, k, *a, **o: _Rope.apply(q, k))
-    if switches["fused_linear_cross_entropy"] and hasattr(inner, "lm_head"):
+    if not switches["fused_linear_cross_entropy"] or not hasattr(inner, "lm_head"):
+        return
+    heads = [base for base in bases if base.__name__.endswith(("ForCausalLM", "ForConditionalGeneration"))]
+    if not patches_class:
         # A deep copy of the model rebinds a method, whereas a closure would still run the original model.
-        forward = functools.wraps(type(inner).forward)(lambda *a, **o: _with_fused_loss(*a, **o))
-        inner.forward = types.MethodType(forward, inner)
+        inner.forward = types.MethodType(_fused_forward(heads[0] if heads else type(inner)), inner)
+    elif heads:  # The forward() of a subclass still runs, and gets the fused loss if it passes its labels on.
+        replace(heads[0], forward=_fused_forward(heads[0]))
 
 
 def _apply_liger_kernel_to_instance(model: Any, **options: Any) -> None:
@@ -169,11 +184,9 @@ def _apply_to_family(family: str, model: Any = None, **options: Any) -> None:
     @replaces(PreTrainedModel, "post_init")
     def post_init(call: Call, self: Any) -> None:
         call()
-        # Liger patches classes, so a subclass with another model type is patched too.
-        is_derived = any(base.__module__ == f"transformers.models.{family}.modeling_{family}" and
-                         base.__name__.endswith("ForCausalLM") for base in type(self).__mro__)
-        if hasattr(self, "lm_head") and (is_derived or _family_of(self) == family):
-            _patch(self, family, options)
+        # Liger patches classes, so a subclass with another model type or another head is patched too.
+        if any(base.__module__ == f"transformers.models.{family}.modeling_{family}" for base in type(self).__mro__):
+            _patch(self, family, options, patches_class=True)
 
 
 class AutoLigerKernelForCausalLM:
