@@ -409,7 +409,9 @@ def check_loaded_weights_stay_tied():
 
 def check_saved_sparse_tensor():
     torch.save(torch.eye(4).to_sparse().cuda(), file := io.BytesIO())
-    assert torch.load(io.BytesIO(file.getvalue())).shape == (4, 4)
+    for target in ("cuda", "cpu"):
+        loaded = torch.load(io.BytesIO(file.getvalue()), target)
+        assert (loaded.shape, loaded.is_sparse, loaded._nnz(), loaded.device.type) == ((4, 4), True, 4, target)
 
 
 def check_variables():

@@ -21,6 +21,7 @@ from stepcast_capture import stand_in
 from stepcast_capture.patching import Call, after_import, member, replace, replaces, returning
 from stepcast_capture.recorder import is_plain_cpu_tensor
 from stepcast_capture.settings import say
+from stepcast_capture.sparse import with_entries
 from stepcast_capture.values import is_fake
 
 Tensor = Any
@@ -78,7 +79,7 @@ def restored(values: Tensor | None, shape: tuple[int, ...], dtype: Any, was_on_g
              is_parameter: bool, view: str = "") -> Tensor:
     """Rebuilds a tensor when a checkpoint is loaded. Fake tensors are pickled as calls of this function. Tensors of
     one file with the same `view`, such as tied weights, share their memory."""
-    views = _views.get({}) if view else {}  # Sparse tensors and the checkpoints of release 0.7 name no view.
+    views = _views.get({}) if view else {}  # Checkpoints of release 0.7 have no views.
     if view not in views:
         views[view] = _without_values(shape, dtype) if values is None else values
         if _is_loaded_to_gpu("cuda:0" if was_on_gpu else "cpu"):
@@ -98,12 +99,13 @@ def _pickle_without_values() -> None:
         if not (tensor.fake_mode is gpu.fake if is_fake(tensor) else
                 is_plain_cpu_tensor(tensor) and gpu.host.lacks_values(tensor)):
             return call()
-        view = "" if tensor.is_sparse else \
-            str((tensor.untyped_storage()._cdata, tensor.storage_offset(), tensor.shape, tensor.stride(), tensor.dtype))
+        if tensor.is_sparse:
+            return with_entries, (tuple(tensor.shape), tensor._indices(), tensor._values(), tensor.is_coalesced())
+        view = (tensor.untyped_storage()._cdata, tensor.storage_offset(), tensor.shape, tensor.stride(), tensor.dtype)
         return restored, (_values_of(tensor), tuple(tensor.shape), tensor.dtype, is_fake(tensor), tensor.requires_grad,
-                          isinstance(tensor, torch.nn.Parameter), view)
+                          isinstance(tensor, torch.nn.Parameter), str(view))
 
-    torch.serialization.add_safe_globals([restored])
+    torch.serialization.add_safe_globals([restored, with_entries])
 
 
 def _load_through_the_cpu() -> None:
