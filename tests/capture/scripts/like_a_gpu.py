@@ -1,4 +1,5 @@
 """Checks that small operations behave as on a GPU, or leave their results unknown. masks.py runs them on two ranks."""
+import concurrent.futures
 import copy
 import io
 import math
@@ -412,6 +413,13 @@ def check_saved_sparse_tensor():
     for target in ("cuda", "cpu"):
         loaded = torch.load(io.BytesIO(file.getvalue()), target)
         assert (loaded.shape, loaded.is_sparse, loaded._nnz(), loaded.device.type) == ((4, 4), True, 4, target)
+
+
+def check_thread_that_logs():
+    before = gpu.log._bytes
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        pool.submit(lambda logits: logits.mean().item(), torch.nn.ReLU()(torch.empty(1 << 20, device="cuda"))).result()
+    assert gpu.log._bytes == before
 
 
 def check_variables():

@@ -11,6 +11,7 @@ from typing import Any
 import torch
 from torch._subclasses.fake_tensor import FakeTensor
 from torch.utils._python_dispatch import TorchDispatchMode
+from torch.utils._pytree import tree_map_only
 
 from stepcast_capture.call_site import CallSite, CallSites, source_line
 from stepcast_capture.calls import Call, described
@@ -99,6 +100,13 @@ class Recorder(TorchDispatchMode):
             self._add(name, self.sites.here(), inputs, outputs, arguments, call)
             return
         source, stream = source_line(), self.log.stream
+        # An operator may wait forever, as that of a thread which logs metrics does. It reads substitutes, so that it
+        # does not keep the tensors of a step alive.
+        written = list(map(self.log.allocation_of, outputs))
+        substitutes = {id(each): self.run_unrecorded(each.new_empty_strided, (each.shape, each.stride()), {})
+                       for each, allocation in zip(inputs, map(self.log.allocation_of, inputs))
+                       if allocation and allocation.category != "parameters" and allocation not in written}
+        inputs, call = tree_map_only(torch.Tensor, lambda each: substitutes.get(id(each), each), (inputs, call))
 
         def add_on_its_stream() -> None:
             own, self.log.stream = self.log.stream, stream
