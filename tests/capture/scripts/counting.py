@@ -129,6 +129,26 @@ def workers():
     train(model, (model(x.cuda()).sum() for x in DataLoader(Shards(), batch_size=6, num_workers=4)))
 
 
+class TwoInputs(nn.Module):
+    def __init__(self):
+        super().__init__()
+        self.table, self.layer = nn.Embedding(100, 64), nn.Linear(64, 64)
+
+    def forward(self, ids, pixel_values):
+        x = self.layer(pixel_values).view(1, 1, -1, 64)
+        return self.table(ids).sum() + nn.functional.scaled_dot_product_attention(x, x, x).sum()
+
+
+def tokens_and_patches():
+    model = TwoInputs().cuda()
+    train(model, (model(text(), pixel_values=rows(1024)) for _ in range(9)))
+
+
+def timesteps_first():
+    model = TwoInputs().cuda()
+    train(model, (model(torch.randint(100, [6]).cuda(), torch.randn(6, 3, 64, 64).cuda()) for _ in range(9)))
+
+
 def prefetches():
     def upload():
         with torch.cuda.stream(torch.cuda.Stream()):

@@ -126,6 +126,23 @@ def _named_inputs(value: Any, name: str = "", level: int = 0) -> Iterator[tuple[
             yield from _named_inputs(item, str(key), level + 1)
 
 
+def _batch_first(inputs: list[tuple[str, Tensor]]) -> list[tuple[str, Tensor]]:
+    """Returns a model's inputs with the one that holds the batch first. Positional inputs have the name ""."""
+    def rank(index: int) -> int:
+        name, tensor = inputs[index]
+        if name in BATCH_NAMES:
+            return BATCH_NAMES.index(name)
+        if tensor.dtype not in (torch.int32, torch.int64):
+            return len(BATCH_NAMES)
+        if not index and not name and tensor.dim() == 2 and tensor.shape[1] > 1:
+            return BATCH_NAMES.index("idx")  # These are tokens, as in model(ids, pixel_values=patches).
+        # One integer for each image is a timestep or a label, and not a token of a packed sequence.
+        return len(BATCH_NAMES) + any(other.dim() >= 4 and other.shape[-2] > 1 and other.shape[:1] == tensor.shape
+                                      for _, other in inputs)
+
+    return [inputs[index] for index in sorted(range(len(inputs)), key=rank)]
+
+
 def _times(calls: list[ModelCall], sizes: list[str], unit: str) -> str:
     """Describes the model's calls and their input size for the user, as in "2 x 8 x 512 tokens at train.py:12"."""
     count = f"{len(calls)} x " if len(set(sizes)) == 1 else f"{len(calls)} calls, the last of "
@@ -153,8 +170,7 @@ class Batches:
         drawn_data.observe(self._add_first_draw, self._add_draw)
 
     def add_call(self, model: Any, args: tuple[Any, ...], kwargs: dict[str, Any], line: str) -> None:
-        inputs = list(_named_inputs([*args, kwargs]))
-        inputs.sort(key=lambda pair: BATCH_NAMES.index(pair[0]) if pair[0] in BATCH_NAMES else len(BATCH_NAMES))
+        inputs = _batch_first(list(_named_inputs([*args, kwargs])))
         self._current = self._awaits_upload = None
         if not self._models.trained_elements(model):
             return
