@@ -422,6 +422,12 @@ def check_thread_that_logs():
     assert gpu.log._bytes == before
 
 
+def check_gloo_with_gpu_tensors():
+    gradient, gloo = torch.empty(1 << 16, device="cuda"), dist.new_group(backend="gloo")
+    assert warns(dist.all_reduce, gradient, group=gloo) and not warns(dist.all_reduce, gradient)
+    assert not warns(dist.all_reduce, torch.zeros(1 << 16), group=gloo)
+
+
 def check_variables():
     # c10/cuda/CUDAAllocatorConfig.h reads the older name first.
     with mock.patch.dict("os.environ", PYTORCH_CUDA_ALLOC_CONF="a", PYTORCH_ALLOC_CONF="b", NVIDIA_TF32_OVERRIDE="0"):

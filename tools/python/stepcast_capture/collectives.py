@@ -181,6 +181,11 @@ class Collectives:
             self._mark_replica_traffic(kind, inputs, outputs)
         if len(group.ranks) == 1:
             return 0
+        if size >= LEAST_ACTIVATION_BYTES and not self._settings.on_cpus and \
+                re.search("^gloo$|cuda:gloo", dist.get_backend(process_group)):
+            self._recorder.findings.warn(
+                "capture_warning", "Gloo sends GPU tensors through the host, but its collectives are timed as NCCL's, "
+                "so a real step may be much slower; use the backend \"nccl\"", "")
         self._count += 1
         self._writers.update({allocation.number: self._count for allocation in written})
         log.add("collective", self._count, kind, group.number, size, dtype_name(outputs[0]), log.stream, peer,
