@@ -428,6 +428,12 @@ def check_gloo_with_gpu_tensors():
     assert not warns(dist.all_reduce, torch.zeros(1 << 16), group=gloo)
 
 
+def check_profiler_of_the_gpu():
+    with torch.profiler.profile(activities=[torch.profiler.ProfilerActivity.CUDA]) as profile:
+        zeros()
+    assert profile.profiler.profiler_kind == torch.autograd.ProfilerState.KINETO and profile.key_averages().table()
+
+
 def check_variables():
     # c10/cuda/CUDAAllocatorConfig.h reads the older name first.
     with mock.patch.dict("os.environ", PYTORCH_CUDA_ALLOC_CONF="a", PYTORCH_ALLOC_CONF="b", NVIDIA_TF32_OVERRIDE="0"):

@@ -25,6 +25,7 @@ def install(gpu: FakeGpu) -> None:
     _synchronize_batch_norms(gpu)
     _scatter_to_one_gpu()
     _differentiate_cumprod(gpu)
+    _profile_without_cuda_events()
     # Disable the inference fast path of nn.Transformer, which needs nested tensors and hides its GEMMs inside a single
     # operator.
     torch.backends.mha.set_fastpath_enabled(False)
@@ -67,6 +68,15 @@ def _differentiate_cumprod(gpu: FakeGpu) -> None:
         return (products * gradient).flip(dim).cumsum(dim).flip(dim) / factors
 
     _KERNELS.impl("cumprod_backward", backward, "AutogradCUDA")
+
+
+def _profile_without_cuda_events() -> None:
+    @replaces(torch.autograd.profiler.profile, "__init__")
+    def without_events(call: Call, self: Any) -> None:
+        """Without CUPTI, the profiler falls back to CUDA events. A CPU build prints a stack trace for each of them."""
+        call(use_cpu=True)
+        if getattr(self, "profiler_kind", None) == torch.autograd.ProfilerState.KINETO_GPU_FALLBACK:
+            self.profiler_kind = torch.autograd.ProfilerState.KINETO
 
 
 def _scatter_to_one_gpu() -> None:
