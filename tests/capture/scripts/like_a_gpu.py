@@ -1,5 +1,6 @@
 """Checks that small operations behave as on a GPU, or leave their results unknown. masks.py runs them on two ranks."""
 import concurrent.futures
+import contextlib
 import copy
 import io
 import math
@@ -432,6 +433,13 @@ def check_profiler_of_the_gpu():
     with torch.profiler.profile(activities=[torch.profiler.ProfilerActivity.CUDA]) as profile:
         zeros()
     assert profile.profiler.profiler_kind == torch.autograd.ProfilerState.KINETO and profile.key_averages().table()
+
+
+def check_nested_tensors_are_refused() -> None:
+    with mock.patch("stepcast_capture.tensors.fail", side_effect=InterruptedError) as fail:
+        with contextlib.suppress(InterruptedError):
+            torch.nested.nested_tensor_from_jagged(torch.empty(5, 8, device="cuda"), torch.tensor([0, 2, 5]).cuda())
+    assert "nested tensors" in fail.call_args.args[0]
 
 
 def check_variables():

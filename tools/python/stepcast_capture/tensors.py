@@ -226,6 +226,9 @@ def _read_through_the_mode(gpu: FakeGpu) -> None:
         address comparisons in FSDP1 and Transformers."""
         return int(storage._cdata << 9 if gpu.log.is_allocated(storage) else torch._C.StorageBase.data_ptr(storage))
 
+    def refuse_nested(tensor: Tensor, **options: Any) -> None:
+        fail(f"{source_line()}: capture does not support nested tensors; pad the sequences, or pack them", UNSUPPORTED)
+
     def only_for_ours(name: str, ours: Callable[..., Any]) -> Callable[..., Any]:
         """Returns a replacement for the FakeTensor method `name`. It calls `ours` for the recorder's fake tensors, and
         the original method for the fake tensors that torch.compile creates."""
@@ -239,6 +242,8 @@ def _read_through_the_mode(gpu: FakeGpu) -> None:
         "__int__": lambda tensor: int(item(tensor)), "to": _to_the_only_gpu,
         "cuda": lambda tensor, device=None, *args, **kwargs: torch._C.TensorBase.cuda(tensor, None, *args, **kwargs),
         "__format__": lambda tensor, format_spec: format(tensor.detach().cpu(), format_spec)}
+    if hasattr(FakeTensor, "get_nested_int"):  # It creates the symbolic size of a jagged dimension.
+        methods["get_nested_int"] = refuse_nested
     replace(FakeTensor, **{name: only_for_ours(name, method) for name, method in methods.items()})
     replace(torch.UntypedStorage, data_ptr=address_of_storage)
     replace(FakeTensor, __float__=only_for_ours("__float__", lambda tensor: float(_scalar_of(gpu, tensor))),
