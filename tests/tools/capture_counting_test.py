@@ -50,6 +50,9 @@ class Counting(InAFolder):
     def test_models_of_one_size_that_disagree_make_the_batch_doubtful(self) -> None:
         self.assertIn("may be miscounted", self.loop("coarse_and_fine").warnings[0])
 
+    def test_a_sequence_length_that_divides_the_batch_is_not_taken_for_it(self) -> None:
+        self.assertIn("second dimension", self.loop("sequence_first").warnings[0])
+
     def test_a_group_that_sums_statistics_is_data_parallel(self) -> None:
         self.assertEqual(self.capture("counting.py statistics").report["plan"], "dp 8, sharded")
 

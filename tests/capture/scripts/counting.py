@@ -149,6 +149,11 @@ def timesteps_first():
     train(model, (model(torch.randint(100, [6]).cuda(), torch.randn(6, 3, 64, 64).cuda()) for _ in range(9)))
 
 
+def sequence_first() -> None:
+    model = linear()
+    train(model, (model(x.cuda().transpose(0, 1)).sum() for x in DataLoader(torch.randn(999, 4, 64), batch_size=16)))
+
+
 def prefetches():
     def upload():
         with torch.cuda.stream(torch.cuda.Stream()):

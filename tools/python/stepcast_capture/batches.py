@@ -327,6 +327,8 @@ class Batches:
         is_whole = all(call.shape[0] <= size and size % call.shape[0] == 0 for call in calls)
         is_packed = batch.tokens and (len(shape) == 1 or shape[0] == 1) and self._drawn[-1] > batch.samples and size > 1
         if batch.samples == self._drawn[-1] or is_whole and not is_packed and sum(self._drawn) >= self._rows:
+            if shape[1:2] == (size,) and batch.samples < self._drawn[-1] == size * len(calls):
+                batch.samples_doubt = "the data loader's batch size is the second dimension of the model's input"
             return batch
         steady = self._drawn[1:] or self._drawn
         mean_batches = max(round(sum(steady) / len(steady) / size), 1)
