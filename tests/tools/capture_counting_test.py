@@ -19,7 +19,7 @@ class Counting(InAFolder):
     def test_the_batch_follows_from_the_model_and_the_loader(self) -> None:
         cases = {"reference": (4, 128), "pairs": (4, 256), "reads_ahead": (8, 8), "columns": (4, 384),
                  "users": (50, 50), "nodes": (5, 5), "workers": (6, 6), "triples": (50, 50), "arrays": (4, 128),
-                 "tokens_and_patches": (4, 128), "timesteps_first": (6, 6)}
+                 "tokens_and_patches": (4, 128), "timesteps_first": (6, 6), "short_stream": (10, 10)}
         for name, (samples, tokens_or_samples) in cases.items():
             with self.subTest(name):
                 capture = self.loop(name)

@@ -154,6 +154,15 @@ def sequence_first() -> None:
     train(model, (model(x.cuda().transpose(0, 1)).sum() for x in DataLoader(torch.randn(999, 4, 64), batch_size=16)))
 
 
+def short_stream() -> None:
+    class Stream(IterableDataset):
+        def __iter__(self):
+            return iter(torch.randn(10, 64))
+
+    model = linear()
+    train(model, (model(x.cuda()).sum() for _ in range(9) for x in DataLoader(Stream(), batch_size=32)))
+
+
 def prefetches():
     def upload():
         with torch.cuda.stream(torch.cuda.Stream()):

@@ -88,10 +88,12 @@ def observe(on_first_draw: Callable[[str], None], on_draw: Callable[[Source, int
         if not fetcher.auto_collation:
             return call()
         source = vars(fetcher).setdefault(SOURCE, sources.get(id(fetcher.dataset)) or Source())
-        collate, tokens = fetcher.collate_fn, 0
+        collate, count, tokens = fetcher.collate_fn, len(possibly_batched_index), 0
 
         def read_and_collate(samples: Any) -> Any:
-            nonlocal tokens
+            nonlocal count, tokens
+            if isinstance(fetcher, fetch._IterableDatasetFetcher):  # The dataset may end within this batch.
+                count = len(samples)
             tokens = sum(map(_tokens_of, samples)) if isinstance(samples, list) else 0
             if source.first_draw is None:
                 source.first_draw = hash_of(samples if isinstance(samples, list) else [samples])
@@ -103,7 +105,7 @@ def observe(on_first_draw: Callable[[str], None], on_draw: Callable[[Source, int
             batch = call()  # Fetch before counting, since an exhausted iterable dataset raises StopIteration.
         finally:
             fetcher.collate_fn = collate
-        on_draw(source, len(possibly_batched_index), tokens)
+        on_draw(source, count, tokens)
         return batch
 
     for kind in (fetch._MapDatasetFetcher, fetch._IterableDatasetFetcher):
