@@ -134,17 +134,17 @@ class TwoInputs(nn.Module):
         super().__init__()
         self.table, self.layer = nn.Embedding(100, 64), nn.Linear(64, 64)
 
-    def forward(self, ids, pixel_values):
+    def forward(self, ids: torch.Tensor, pixel_values: torch.Tensor) -> torch.Tensor:
         x = self.layer(pixel_values).view(1, 1, -1, 64)
         return self.table(ids).sum() + nn.functional.scaled_dot_product_attention(x, x, x).sum()
 
 
-def tokens_and_patches():
+def tokens_and_patches() -> None:
     model = TwoInputs().cuda()
     train(model, (model(text(), pixel_values=rows(1024)) for _ in range(9)))
 
 
-def timesteps_first():
+def timesteps_first() -> None:
     model = TwoInputs().cuda()
     train(model, (model(torch.randint(100, [6]).cuda(), torch.randn(6, 3, 64, 64).cuda()) for _ in range(9)))
 

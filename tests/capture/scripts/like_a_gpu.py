@@ -416,20 +416,20 @@ def check_saved_sparse_tensor():
         assert (loaded.shape, loaded.is_sparse, loaded._nnz(), loaded.device.type) == ((4, 4), True, 4, target)
 
 
-def check_thread_that_logs():
+def check_thread_that_logs() -> None:
     before = gpu.log._bytes
     with concurrent.futures.ThreadPoolExecutor(1) as pool:
         pool.submit(lambda logits: logits.mean().item(), torch.nn.ReLU()(torch.empty(1 << 20, device="cuda"))).result()
     assert gpu.log._bytes == before
 
 
-def check_gloo_with_gpu_tensors():
+def check_gloo_with_gpu_tensors() -> None:
     gradient, gloo = torch.empty(1 << 16, device="cuda"), dist.new_group(backend="gloo")
     assert warns(dist.all_reduce, gradient, group=gloo) and not warns(dist.all_reduce, gradient)
     assert not warns(dist.all_reduce, torch.zeros(1 << 16), group=gloo)
 
 
-def check_profiler_of_the_gpu():
+def check_profiler_of_the_gpu() -> None:
     with torch.profiler.profile(activities=[torch.profiler.ProfilerActivity.CUDA]) as profile:
         zeros()
     assert profile.profiler.profiler_kind == torch.autograd.ProfilerState.KINETO and profile.key_averages().table()
