@@ -128,6 +128,9 @@ CASES = [
      "q @ k.mT", "$ * self.heat", END, "model.requires_grad_()\n$"),
     ("sdpa", "same", "self.past == 0", "self.past[:n, :n] == 0", "w = q", "n = q.size(2)\n$",
      END, "results[1] += model.module.blocks[0].attend(x[None, :, -1:], x[None], x[None], None)[0].sum()\n$"),
+    ("sdpa", "same", "self.past == 0", "self.own == 0", "w = q",
+     "self.own = torch.ones(q.size(2), q.size(2)).tril()\n$",
+     END, "results[1] += model.module.blocks[0].attend(x[None, :, -1:], x[None], x[None], None)[0].sum()\n$"),
     ("sdpa", "different values", MASK, "$.masked_fill(~keep, -1e12)"),
     ("sdpa", "same", MASK, "if self.scale:\n    w = w / math.sqrt(v.size(-1))\nrows, keys = w.size(-2), w.shape[-1]\n"
      "b = self.past[keys - rows:keys, :keys]\nw = w * b - 1e10 * (1 - b)\n"

@@ -473,9 +473,7 @@ class Attention:
             source.insert_before(last, list(map(self._without_scores, assignments(last))))
         if is_causal or not masks:
             # A mask that is cut to one query is broadcast over all keys, as in decoding with a KV cache.
-            is_cut = is_causal and bool(variables_in(masks[0].node) - {"self"})
-            causal = "is_causal=True" + f" if {_atom(self._query)}.size(-2) > 1 else False" * is_cut
-            return self._query, [causal] * is_causal
+            return self._query, [f"is_causal=True if {_atom(self._query)}.size(-2) > 1 else False"] * is_causal
         if as_bias or masks[0].fill == -math.inf:
             # The script gets NaN for a query without keys, and may skip that batch, whereas SDPA would return zeros.
             self._factor = source.unused_name("nan_if_all_masked", last)
