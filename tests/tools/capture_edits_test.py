@@ -236,6 +236,18 @@ class Edits(unittest.TestCase):
         self.assertIn("@torch.compile\ndef fused(logits, y):\n    p = logits", edited)
         self.assertIn("    return total\n\n\ndef loss(logits, y):\n    total = fused(logits, y)\n", edited)
 
+    def test_a_compiled_loss_takes_no_variable_that_may_be_unassigned(self) -> None:
+        text = ("import torch\ndef loss(logits, scale):\n    if scale:\n        extra = 1\n{}"
+                "    total = logits.log_softmax(-1).sum()  # a\n    if scale:\n        total = total * extra\n"
+                "    return total / 2  # b\n")
+        self.assertIn("`extra` in train.py is assigned only in a branch",
+                      self.edited(text.format(""), ("compile", "ab", "fused")))
+        self.assertIn("return fused(logits, scale, extra)",
+                      self.edited(text.format("    else:\n        extra = 0\n"), ("compile", "ab", "fused")))
+        text = ("import torch\ndef loss(logits, scale):\n    if scale:\n        total = logits.sum()  # a\n"
+                "    else:\n        total = logits.mean()\n    return total / 2  # b\n")
+        self.assertIn("return fused(scale, logits)", self.edited(text, ("compile", "ab", "fused")))
+
 
 if __name__ == "__main__":
     main(SampledTests())

@@ -7,7 +7,7 @@ from typing import Any
 
 from stepcast_capture.edits.effects import PureCode
 from stepcast_capture.edits.outputs import UNUSED, is_one_tensor, terms_of_losses
-from stepcast_capture.edits.program import enclosing, nodes_in, outer_variables
+from stepcast_capture.edits.program import Program, enclosing, is_stored, nodes_in, outer_variables
 from stepcast_capture.edits.source import NoPatch, Source, ancestors, names_in, variables_in
 
 
@@ -57,9 +57,18 @@ def _inputs(source: Source, statements: list[Any]) -> list[str]:
                for name in variables_in(each.target, ast.Store)}
         inputs += [name.id for name in sorted(read, key=lambda name: (name.lineno, name.col_offset))
                    if name.id in variables - own]
-        if isinstance(statement, ast.Assign):
-            variables -= variables_in(statement, ast.Store)
+        variables -= always_assigned([statement])
     return list(dict.fromkeys(inputs))
+
+
+def _may_be_unassigned(program: Program, name: ast.Name, statements: list[Any]) -> bool:
+    """Returns whether only branches assign and read a variable, up to the end of `statements`."""
+    def is_in_branch(use: Any) -> bool:
+        return any(isinstance(each, (ast.If, ast.IfExp)) and each not in ancestors(statements[0]) and
+                   use not in ast.walk(each.test) and name.id not in always_assigned([each]) for each in ancestors(use))
+
+    uses = [use for use in program.uses_of(name) if use.lineno <= statements[-1].end_lineno]
+    return any(map(is_stored, uses)) and all(map(is_in_branch, uses))
 
 
 def always_assigned(statements: list[Any]) -> set[str]:
@@ -87,6 +96,9 @@ def compile_lines(source: Source, lines: list[int], name: str) -> None:
     inputs, assigned = _inputs(source, statements), variables_in(statements, ast.Store)
     if source.program.mentions("locals") or not enclosing(statements[0]):  # Code may read these without their names.
         read_elsewhere |= assigned
+    source.program.forbid((name for name in names_in(statements) if name.id in inputs and
+                           _may_be_unassigned(source.program, name, statements)),
+                          "is assigned only in a branch, and a function would need it in every call")
     kept = assigned & {*read_elsewhere, *inputs}
     called = [node for node in pure.nodes if node not in inside]
     if unsure := sorted(kept - always_assigned(statements) - set(inputs) | assigned & outer_variables(called) |
