@@ -61,6 +61,22 @@ class Operands(unittest.TestCase):
             self.assertEqual(named[f"arg_{name}_NUM_BLKS"].tolist(), counts.tolist())
             self.assertEqual(named[f"arg_{name}_IDX"][used].tolist(), indices[used].tolist())
 
+    def test_a_mask_selects_as_many_elements_as_were_recorded(self) -> None:
+        logits, mask, rows = torch.zeros(2, 4, 5), torch.zeros(2, 4, dtype=torch.bool), torch.zeros(3, 5)
+        for name, named, result_size in (
+                ("index", {"self": logits, "indices": [mask]}, 15),
+                ("index", {"self": logits.permute(2, 0, 1), "indices": [None, mask]}, 15),
+                ("index_put_", {"self": logits, "indices": [mask], "values": rows}, 40),
+                ("index_put", {"self": logits.permute(2, 0, 1), "indices": [None, mask], "values": rows.T}, 40),
+                ("masked_select", {"self": logits, "mask": mask[..., None]}, 15),
+                ("masked_scatter", {"self": logits, "mask": mask[..., None], "source": rows}, 40),
+                ("nonzero", {"self": mask}, 6)):
+            mask.zero_()
+            make_valid(name, named, result_size)
+            self.assertEqual(mask.sum(), 3, name)
+        make_valid("index_put_", {"self": logits, "indices": [mask], "values": rows[:1]}, 40)
+        self.assertEqual(mask.sum(), 3)
+
     def test_bags_are_equally_large_and_updates_are_not_skipped(self) -> None:
         bags = {"weight": torch.empty(99, 2), "indices": torch.zeros(12).long(), "offsets": torch.zeros(3).long()}
         make_valid("_embedding_bag", bags, 6)

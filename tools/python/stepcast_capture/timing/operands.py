@@ -90,6 +90,24 @@ def _fill_causal_blocks(named: Named, side: str) -> None:
         _distinct(named[f"arg_{prefix}_IDX"]).copy_((column + blocks.int().argmax(-1, keepdim=True)) % columns)
 
 
+def _selection(name: str, named: Named, result_size: int) -> tuple[Tensor, int, int] | None:
+    """Returns the mask that decides how many elements an operator moves, the recorded number of those elements, and
+    their number for a mask of ones. Returns None if there is no such mask, or if the shapes do not show the number."""
+    if name in ("masked_scatter", "masked_scatter_"):
+        return named["mask"], named["source"].numel(), result_size
+    if name == "masked_select":
+        return named["mask"], result_size, torch.broadcast_tensors(named["self"], named["mask"])[0].numel()
+    if name == "nonzero":
+        return named["self"], result_size, named["self"].numel() * named["self"].dim()
+    masks = tensors_in([named.get("indices")]) if name == "index" or "index_put" in name else []
+    if len(masks) != 1 or masks[0].dtype != torch.bool:
+        return None
+    if name == "index":
+        return masks[0], result_size, named["self"].numel()
+    is_broadcast = named["values"].numel() * masks[0].numel() <= result_size
+    return None if is_broadcast else (masks[0], named["values"].numel(), result_size)
+
+
 def make_valid(name: str, named: Named, result_size: int) -> None:
     """Gives valid values to the arguments that a kernel checks, such as indices. `name` is the operator's name without
     its namespace, or "" for a compiled kernel. `result_size` is the element count of the operator's recorded output."""
@@ -103,10 +121,10 @@ def make_valid(name: str, named: Named, result_size: int) -> None:
                 _distinct(tensor).uniform_(0.05, 0.95)
             elif argument == "found_inf":  # Clear the flag, since a fused optimizer skips its update when it is set.
                 tensor.zero_()
-    if name in ("masked_scatter", "masked_scatter_"):  # The mask must not select more elements than `source` has.
-        mask = _distinct(named["mask"])
-        selected = named["source"].numel() * mask.numel() // result_size
-        mask.copy_((torch.arange(mask.numel(), device=mask.device) < selected).view(mask.shape))
+    if selection := _selection(name, named, result_size):
+        mask, selected, total = _distinct(selection[0]), *selection[1:]
+        count = selected * mask.numel() // max(total, 1)
+        mask.copy_((torch.arange(mask.numel(), device=mask.device) < count).view(mask.shape))
     for side in ("KV", "Q"):
         if f"arg_{side}_IDX" in named:
             _fill_causal_blocks(named, side)
