@@ -174,6 +174,13 @@ class Scenarios(unittest.TestCase):
         best = stepcast.search("live-tiny-dp2").best
         self.assertEqual(stepcast.predict("live-tiny-dp2", plan=best.plan).step_time_s, best.step_time_s)
 
+    def test_the_best_plan_of_each_size_replaces_the_old_one_too(self) -> None:
+        # The scenario's shard_group must not survive.
+        name, job = "llama3-8b-128xh100-hsdp", {"global_batch_size": 32}
+        for row in stepcast.search(name, gpus=[8, 16], effort=0.05, **job).best_by_gpus:
+            step = stepcast.predict(name, num_gpus=row.num_gpus, plan=row.plan, **job)
+            self.assertAlmostEqual(step.step_time_s / row.step_time_s, 1, places=5)
+
     def test_dp_follows_a_degree_beside_a_found_plan(self) -> None:
         step = stepcast.predict("live-tiny-dp2", plan=stepcast.Plan({"tp": 1, "dp": 2}), tp=2, num_gpus=2)
         self.assertEqual((step.tp, step.dp), (2, 1))

@@ -77,10 +77,22 @@ def _money(usd: float) -> str:
     return f"{_count(usd)} USD" if usd else "no price"
 
 
+def _mark_plans(value: Any) -> None:
+    """Makes each plan inside `value` a Plan. That of a script is a text, and stays one."""
+    if isinstance(value, dict) and isinstance(value.get("plan"), dict):
+        value["plan"] = Plan(value["plan"])
+    for inner in value.values() if isinstance(value, dict) else value if isinstance(value, list) else ():
+        _mark_plans(inner)
+
+
 class _Summary(Answer):
     """A result that is displayed as a table."""
 
     _HEADER: tuple[str, ...] = ()
+
+    def __init__(self, document: dict[str, Any]) -> None:
+        super().__init__(document)
+        _mark_plans(self)
 
     def _rows(self) -> Sequence[Sequence[str]]:
         return [(key, str(value)) for key, value in self.items()]
@@ -204,13 +216,6 @@ def _advice_text(advice: Any) -> str:
     return str(advice.summary) + (f"\n{_text_table(rows)}" if rows[1:] else "")
 
 
-def _mark_plans(rows: Iterable[Any]) -> None:
-    """Makes the plan of each row a Plan. A row that cannot run has none, and that of a script or of RL is a text."""
-    for row in rows:
-        if row and isinstance(row.get("plan"), dict):
-            row["plan"] = Plan(row["plan"])
-
-
 def _step_time(row: Answer) -> str:
     time = row.get("expected_step_time_s")
     return str(row.get("refused", "")) if time is None else f"{_digits(time, 4)} s"
@@ -224,11 +229,6 @@ def _plan_text(plan: dict[str, Any] | str) -> str:
 
 class Plans(_Summary):
     """The result of `stepcast search`: ranked plans, best first."""
-
-    def __init__(self, document: dict[str, Any]) -> None:
-        super().__init__(document)
-        _mark_plans([*self["plans"], *self.get("alternatives", ()),
-                     *(self.get(key) for key in ("recommendation", "own", "best_supported"))])
 
     @property
     def best(self) -> Answer:
@@ -304,10 +304,6 @@ class Networks(_Summary):
 
     _HEADER = ("network", "step time", "price", "")
 
-    def __init__(self, document: dict[str, Any]) -> None:
-        super().__init__(document)
-        _mark_plans(self.networks.candidates)
-
     @property
     def best(self) -> Answer:
         """The recommended network."""
@@ -340,10 +336,6 @@ class Study(_Summary):
     """The result of a search with a study: one of `answers` for each question."""
 
     _HEADER = ("question", "step time")
-
-    def __init__(self, document: dict[str, Any]) -> None:
-        super().__init__(document)
-        _mark_plans(row.answer for row in self.answers)
 
     def _rows(self) -> list[tuple[str, ...]]:
         return [(row.question, _step_time(row.answer) if row.answer else "not computed") for row in self.answers]
