@@ -94,6 +94,11 @@ class Answers(unittest.TestCase):
         step["expected_step_time_s"] = 1712.0
         self.assertRegex(repr(step), r"(?s)^step time +1,710 s .*\nhost memory +[\d.]+ GiB of 1 GiB\n")
 
+    def test_do_not_print_that_a_job_fits_if_it_ran_out_of_memory(self) -> None:
+        shown = repr(stepcast.predict(model="qwen3-0.6b", topology="h100", gpus=1, mbs=1, measured="oom"))
+        self.assertRegex(shown, r"\nmemory +[\d.]+ GiB of [\d.]+ GiB, .*ran out of memory\n")
+        self.assertNotIn("fits", shown)
+
     def test_collectives_and_models(self) -> None:
         found = stepcast.collective("dgx-h100", op="all_gather", gpus=16, min="1G")
         self.assertEqual(found, printed(*"collective dgx-h100 --op all_gather --gpus 16 --min 1G --json".split()))

@@ -132,8 +132,11 @@ class Step(_Summary):
     def _figures(self) -> list[tuple[str, str]]:
         over = [stage for stage in self.get("stages", ())
                 if 0 < stage.get("host_capacity_bytes", 0) < stage.host_memory_bytes]
+        has_failed = any(verdict.get("is_of_job") and verdict.get("memory", {}).get("out_of_memory")
+                         for verdict in self.get("verdicts", ()))
+        fit = "and its run ran out of memory" if has_failed else self.fit
         return [
-            ("memory", f"{_gib(self.reserved_memory_bytes)} of {_gib(self.memory_capacity_bytes)}, {self.fit}"),
+            ("memory", f"{_gib(self.reserved_memory_bytes)} of {_gib(self.memory_capacity_bytes)}, {fit}"),
             *(("host memory", f"{_gib(one.host_memory_bytes)} of {_gib(one.host_capacity_bytes)}") for one in over[:1]),
             ("speed", self._speed()),
         ]
