@@ -274,6 +274,10 @@ class QuestionsWithoutAScenario(unittest.TestCase):
         job = dict(self.JOB, gpus=1, mbs=1)
         self.assertEqual(stepcast.predict(**job, mean_length=212.345), stepcast.predict(**job, mean_length="212.3450"))
 
+    def test_a_list_is_not_joined_into_one_number(self) -> None:
+        with self.assertRaisesRegex(stepcast.StepcastError, "--budget"):
+            stepcast.search(model="qwen3-0.6b", gpus=1, tokens="1B", topologies="h100", budget=[100, 500])
+
     def test_a_keyword_without_effect_warns(self) -> None:
         with self.assertWarnsRegex(stepcast.StepcastWarning, "no effect on one step"):
             stepcast.predict("live-tiny-1", set="run.failures=3")

@@ -72,7 +72,9 @@ def _flag_words(keyword: str, value: Any, flags: Mapping[str, str]) -> list[str]
         return [opposite] if value is False and opposite in flags else []
     values = value if isinstance(value, Iterable) and not isinstance(value, str) else [value]
     texts = [_text_of(one) for one in values]
-    return [f"{flag}={text}" for text in (texts if flags[flag] == "VALUE..." else [",".join(texts)]) if text]
+    # A comma in a NUMBER may separate thousands, so such a flag is repeated, which the program rejects.
+    is_repeated = flags[flag] in ("VALUE...", "NUMBER")
+    return [f"{flag}={text}" for text in (texts if is_repeated else [",".join(texts)]) if text]
 
 
 def request_of(command: str, scenario: Any, keywords: Mapping[str, Any], flags: Mapping[str, str]) -> dict[str, Any]:
