@@ -33,6 +33,32 @@ class LedgerCommand : public ::testing::Test {
     return run_program(all);
   }
 
+  /// Writes a table with one run of Llama 3.2 1B on two H100s, and returns its path.
+  std::string one_run(const std::string& framework, const std::string& precision = "bf16",
+                      const std::string& sharding = "zero1", const std::string& attention = "") {
+    return folder_.write("one.csv",
+                         "id,cluster,n_gpus,model,seq_len,tp,pp,global_batch_size,step_time_s,"
+                         "framework,precision,sharding,attention\n"
+                         "a,dgx-h100,2,llama3.2-1b,8192,1,1,2,0.3," +
+                             framework + "," + precision + "," + sharding + "," + attention + "\n");
+  }
+
+  /// Runs `fit` with `arguments`, and expects the written stack to give the fitted time of `table`.
+  void expect_fitted_time(const std::string& table, std::vector<std::string> arguments) {
+    const std::string file = folder_.path("fitted.json");
+    arguments.insert(arguments.begin(), {"fit", table, "--json", "-o", file});
+    arguments.insert(arguments.end(), {"--parameters", "gemm_efficiency,attention_efficiency"});
+    const ProgramRun fitted = run(arguments);
+    ASSERT_EQ(fitted.exit_code, 0) << fitted.err;
+    const ProgramRun used = run({"validate", table, "--stack", file, "--json"});
+    ASSERT_EQ(used.exit_code, 0) << used.err;
+    const auto first = [](const ProgramRun& ran, const char* key) {
+      const JsonValue root = parse_json(ran.out, "stdout").root();
+      return root.member("results")->elements().at(0).member(key)->as_number().value();
+    };
+    EXPECT_NEAR(first(used, "predicted_s"), first(fitted, "fitted_s"), 1e-6);
+  }
+
   ScratchFolder folder_;
   std::string ledger_;
 };
@@ -161,6 +187,10 @@ TEST_F(LedgerCommand, FitUpdatesAStackInPlace) {
     ASSERT_EQ(ran.exit_code, 0) << ran.err;
     EXPECT_EQ(run({"check", file}).out, file + ": a valid stack\n");
   }
+}
+
+TEST_F(LedgerCommand, AStackFittedToShardedRunsPredictsThem) {
+  expect_fitted_time(one_run("torchtitan", "bf16", "zero3"), {"--stack", "torchtitan"});
 }
 
 TEST_F(LedgerCommand, FitScalesTheCostsOfEachGpuGeneration) {

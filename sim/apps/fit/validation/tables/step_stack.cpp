@@ -90,7 +90,10 @@ std::variant<RowStack, SkipReason> stack_of(const StepRow& row, const std::strin
   const std::string name = stack_name.empty() ? library.stack_name(row) : stack_name;
   const BaseStack base = find_base(row, name, generation, library);
   if (!base.stack) return SkipReason{"no stack profile for framework \"" + name + "\""};
-  if (zero_stage_of(row.sharding) == 3 && !base.stack->profile.fitted_plans.empty())
+  // A shipped stack lists its plans only if its runs were unsharded, but a user's fit always does.
+  const Software& software = base.stack->software;
+  const bool is_users = software.is_calibrated || !software.measured_runs.empty();
+  if (zero_stage_of(row.sharding) == 3 && !is_users && !base.stack->profile.fitted_plans.empty())
     return SkipReason{"stack \"" + base.stack->profile.name +
                       "\" was fitted to runs with unsharded weights, so its cost of sharding them "
                       "(" +
