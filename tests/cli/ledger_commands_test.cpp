@@ -193,6 +193,17 @@ TEST_F(LedgerCommand, AStackFittedToShardedRunsPredictsThem) {
   expect_fitted_time(one_run("torchtitan", "bf16", "zero3"), {"--stack", "torchtitan"});
 }
 
+TEST_F(LedgerCommand, FitAndValidateAcceptEverySpellingOfAStack) {
+  const std::string table = one_run("megatron-core");
+  expect_fitted_time(table, {"--stack", "megatron"});
+  expect_fitted_time(table, {"--stack", "Megatron-Core", "--framework", "megatron-core"});
+  EXPECT_EQ(run({"validate", table, "--stack", "megatron"}).out, run({"validate", table}).out);
+  const std::string object = R"({"like": "megatron-core"})";
+  EXPECT_EQ(run({"fit", table, "--stack", object, "--framework", "megatron-core"}).exit_code, 2);
+  // The row's path is relative to the table.
+  expect_fitted_time(one_run("own.json"), {"--stack", folder_.write("own.json", object)});
+}
+
 TEST_F(LedgerCommand, FitScalesTheCostsOfEachGpuGeneration) {
   const std::string table = folder_.write(
       "two.csv",

@@ -44,14 +44,11 @@ bool is_selected(const StepRow& row, const FitOptions& options) {
   });
 }
 
-/// `stack` names the one that predicts the row.
-bool takes_part(const StepRow& row, const std::string& stack, const FitOptions& options) {
+/// `is_own` says whether the stack that predicts the row is the fitted one.
+bool takes_part(const StepRow& row, bool is_own, const FitOptions& options) {
   if (row.out_of_memory || !row.step_time_s || row.quality == "C") return false;
   const std::vector<std::string>& names = options.frameworks;
-  if (names.empty()
-          ? stack != options.stack && stack != std::filesystem::path(options.stack).stem().string()
-          : std::find(names.begin(), names.end(), row.framework) == names.end())
-    return false;
+  if (names.empty() ? !is_own : std::ranges::count(names, row.framework) == 0) return false;
   return is_selected(row, options);
 }
 
@@ -109,17 +106,23 @@ FitRows prepare_rows(const std::string& ledger, const Library& library, const Fi
   require_step_times(table);
   RowLibrary files(library, folder_of(table));
   load_stack(options.stack, library);  // says what is wrong with it
-  const std::string own = anchored(options.stack);
+  const std::string own = anchored(options.stack, library);
+  if (!files.stack(own, ""))
+    throw Error(ErrorKind::kUsage, "--stack must be a shipped name or a file to fit a table");
+  const auto is_own = [&](const std::string& stack) {
+    return stack == options.stack || files.reference(stack) == files.reference(own) ||
+           stack == std::filesystem::path(options.stack).stem().string();
+  };
   FitRows rows;
   rows.notes = columns_without_effect(table);
   std::map<std::string, std::int64_t> of_later_releases;
   for (const CsvRecord& record : table.records) {
     const StepRow row = read_step_row(table, record);
     const std::string stack = files.stack_name(row);
-    if (takes_part(row, stack, options)) {
+    if (takes_part(row, is_own(stack), options)) {
       take_row(row, files, own, rows);
       rows.phrases.add(row);
-    } else if (takes_part(row, row.framework, options)) {
+    } else if (takes_part(row, is_own(row.framework), options)) {
       ++of_later_releases[stack];
     }
   }

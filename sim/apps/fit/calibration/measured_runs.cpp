@@ -46,15 +46,16 @@ FitRun load_run(const std::string& file, const Library& library,
 FitRuns read_measured_runs(std::span<const std::string> paths, const Library& library,
                            const std::string& stack, const std::vector<std::string>& changes) {
   FitRuns all;
+  const std::string own = anchored(stack, library);
   const auto add = [&](const std::string& file) {
     FitRun run = load_run(file, library, changes);
     if (run.scenario.published.step_time == Seconds(0)) {
       all.skipped.emplace_back(file, "it has no measured.step_time; import the run with its log");
       return;
     }
-    if (!stack.empty() && stack != run.row.framework) {
+    if (!stack.empty() && stack != run.row.framework && own != run.row.framework) {
       std::vector<std::string> with_stack = changes;
-      with_stack.push_back("stack=" + anchored(stack));
+      with_stack.push_back("stack=" + own);
       run = load_run(file, library, with_stack);
     }
     const std::string first = (all.runs.empty() ? run : all.runs.front()).row.framework;

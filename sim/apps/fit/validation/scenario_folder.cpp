@@ -100,7 +100,7 @@ std::vector<std::filesystem::path> scenario_paths(const std::string& folder) {
 std::vector<PublishedRun> folder_runs(const std::string& folder, const Library& library,
                                       const std::string& stack) {
   std::vector<std::string> changes;
-  if (!stack.empty()) changes.push_back("stack=" + anchored(stack));
+  if (!stack.empty()) changes.push_back("stack=" + anchored(stack, library));
   std::vector<PublishedRun> runs;
   for (const std::filesystem::path& file : scenario_paths(folder))
     runs.push_back(scenario_run(file, folder, library, changes));

@@ -93,7 +93,7 @@ std::vector<PublishedRun> runs_of_rows(const CsvTable& table, ReadRow read_row, 
 std::vector<PublishedRun> table_runs(LedgerKind kind, const CsvTable& table, const Library& library,
                                      const std::string& stack) {
   RowLibrary files(library, folder_of(table));
-  const std::string own = anchored(stack);
+  const std::string own = anchored(stack, library);
   if (kind == LedgerKind::kStepTimes)
     return runs_of_rows(table, read_step_row, [&](const StepRow& row) {
       return run_of(answer_frame(row), to_scenario(row, files, own));

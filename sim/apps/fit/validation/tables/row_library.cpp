@@ -8,6 +8,7 @@
 #include "sim/base/text_encoding.h"
 #include "sim/scenario/references.h"
 #include "sim/scenario/resolve.h"
+#include "sim/scenario/spellings.h"
 
 namespace stepcast {
 namespace {
@@ -64,8 +65,9 @@ std::string folder_of(const CsvTable& table) {
   return std::filesystem::path(table.file).parent_path().string();
 }
 
-std::string anchored(const std::string& name_or_path) {
-  return is_path(name_or_path) ? std::filesystem::absolute(name_or_path).string() : name_or_path;
+std::string anchored(const std::string& stack, const Library& library) {
+  return is_path(stack) ? std::filesystem::absolute(stack).string()
+                        : library_name(stack, library, &Library::stack_file);
 }
 
 std::string RowLibrary::file_of(const std::string& name_or_path, const std::string& shipped) const {

@@ -13,9 +13,9 @@ namespace stepcast {
 /// Returns the directory of a table's file, to which the paths in its rows are relative.
 std::string folder_of(const CsvTable& table);
 
-/// Returns a command-line path as an absolute path, so that it is not resolved against a CSV
-/// table's directory. The name of a shipped file is returned unchanged.
-std::string anchored(const std::string& name_or_path);
+/// Resolves the value of --stack. A path becomes absolute, so that it is not resolved against a CSV
+/// table's directory. Another spelling of a shipped stack, such as "megatron", becomes its name.
+std::string anchored(const std::string& stack, const Library& library);
 
 /// Caches the topology, software and model files that the rows of a measurement table name. An
 /// invalid file throws Error; a missing file is a reason to skip the rows that name it.
