@@ -204,6 +204,18 @@ TEST_F(LedgerCommand, FitAndValidateAcceptEverySpellingOfAStack) {
   expect_fitted_time(one_run("own.json"), {"--stack", folder_.write("own.json", object)});
 }
 
+TEST_F(LedgerCommand, FitSimulatesTheTraitsOfTheStackThatItWrites) {
+  const std::string own =
+      folder_.write("own.json", R"({"like": "megatron-core", "compile": false})");
+  expect_fitted_time(one_run("megatron-core"), {"--stack", own, "--framework", "megatron-core"});
+  expect_fitted_time(one_run("megatron-lm"),
+                     {"--stack", "megatron-core", "--framework", "megatron-lm"});
+  // FP8 rows of megatron-lm are predicted by megatron-lm-2024, which has other traits.
+  const ProgramRun ran = run({"fit", one_run("megatron-lm", "fp8"), "--stack", "megatron-lm"});
+  EXPECT_EQ(ran.exit_code, 6);
+  EXPECT_NE(ran.err.find("the stack predates fp8"), std::string::npos) << ran.err;
+}
+
 TEST_F(LedgerCommand, FitScalesTheCostsOfEachGpuGeneration) {
   const std::string table = folder_.write(
       "two.csv",

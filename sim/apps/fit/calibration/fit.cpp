@@ -77,18 +77,24 @@ void add_row(const StepRow& row, Scenario scenario, FitRows& rows) {
   }
 }
 
-/// `own` names `stack`: its traits are those of rows whose framework has no file.
-void take_row(const StepRow& row, RowLibrary& files, const std::string& own, FitRows& rows) {
-  auto outcome = to_scenario(row, files, files.stack(row.framework, "") ? "" : own);
+/// Adds `row` with the costs and traits of the fitted stack `own`, as the result will predict it.
+/// If the fit `pools` several frameworks, they share only the costs, and each keeps its traits.
+void take_row(const StepRow& row, RowLibrary& files, const std::string& own, bool pools,
+              FitRows& rows) {
+  auto outcome = to_scenario(row, files, pools && files.stack(row.framework, "") ? "" : own);
   if (const auto* reason = std::get_if<SkipReason>(&outcome)) {
     rows.skipped.emplace_back(row.id, reason->text);
     return;
   }
   auto& [json, scenario, assumptions] = std::get<RowScenario>(outcome);
+  if (!pools && std::ranges::count(assumptions, "row_stack", &Note::code) > 0) {
+    rows.skipped.emplace_back(row.id, "the stack predates " + row.precision +
+                                          "; fit a later one with --stack and --framework");
+    return;
+  }
   Stack stack = *files.stack(own, scenario.topology.device.generation);
   rows.plain_costs[scenario.topology.device.generation] = stack.profile;
   apply_row_switches(row, stack, assumptions);
-  // Traits stay those of the row's own framework.
   scenario.stack = stack.profile;
   add_row(row, std::move(scenario), rows);
 }
@@ -120,7 +126,7 @@ FitRows prepare_rows(const std::string& ledger, const Library& library, const Fi
     const StepRow row = read_step_row(table, record);
     const std::string stack = files.stack_name(row);
     if (takes_part(row, is_own(stack), options)) {
-      take_row(row, files, own, rows);
+      take_row(row, files, own, options.frameworks.size() > 1, rows);
       rows.phrases.add(row);
     } else if (takes_part(row, is_own(row.framework), options)) {
       ++of_later_releases[stack];
