@@ -216,6 +216,16 @@ TEST_F(LedgerCommand, FitSimulatesTheTraitsOfTheStackThatItWrites) {
   EXPECT_NE(ran.err.find("the stack predates fp8"), std::string::npos) << ran.err;
 }
 
+TEST_F(LedgerCommand, RowsOfAnotherAttentionKernelDoNotFitThatOfTheStack) {
+  expect_fitted_time(one_run("megatron-core", "bf16", "zero1", "flash2"),
+                     {"--stack", "megatron-core"});
+  const JsonValue costs = *read_json_file(folder_.path("fitted.json")).root().member("costs");
+  EXPECT_NEAR(number(costs, "attention_efficiency"),
+              load_stack("megatron-core", Library{STEPCAST_SOURCE_DIR}, "hopper")
+                  .profile.attention_efficiency,
+              1e-6);
+}
+
 TEST_F(LedgerCommand, FitScalesTheCostsOfEachGpuGeneration) {
   const std::string table = folder_.write(
       "two.csv",

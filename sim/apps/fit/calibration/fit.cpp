@@ -63,14 +63,15 @@ struct FitRows {
   std::map<std::string, StackProfile> plain_costs;
 };
 
-void add_row(const StepRow& row, Scenario scenario, FitRows& rows) {
+void add_row(const StepRow& row, Scenario scenario, FitRows& rows,
+             bool replaces_attention = false) {
   if (!scenario.further_devices.empty()) {
     rows.skipped.emplace_back(row.id, "a fit is for one kind of GPU, and the row has several");
     return;
   }
   try {
     Job job = build_timed_programs(scenario);
-    rows.prepared.push_back({std::move(scenario), std::move(job)});
+    rows.prepared.push_back({std::move(scenario), std::move(job), replaces_attention});
     rows.published.push_back(row);
   } catch (const Error& error) {
     rows.skipped.emplace_back(row.id, error.what());
@@ -94,9 +95,10 @@ void take_row(const StepRow& row, RowLibrary& files, const std::string& own, boo
   }
   Stack stack = *files.stack(own, scenario.topology.device.generation);
   rows.plain_costs[scenario.topology.device.generation] = stack.profile;
+  const std::string kernel = stack.profile.attention_implementation;
   apply_row_switches(row, stack, assumptions);
   scenario.stack = stack.profile;
-  add_row(row, std::move(scenario), rows);
+  add_row(row, std::move(scenario), rows, stack.profile.attention_implementation != kernel);
 }
 
 /// Throws Error(kUnsupported) with `message` and the first reason if no row takes part.

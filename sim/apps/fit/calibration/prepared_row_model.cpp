@@ -39,14 +39,21 @@ Scenario put_in(const std::vector<const FitParameter*>& parameters,
   return row;
 }
 
+Scenario PreparedRowModel::scenario_at(const PreparedRow& row,
+                                       const std::vector<double>& values) const {
+  Scenario scenario = put_in(parameters_, values, row.scenario, rows_.front().scenario);
+  if (row.replaces_attention)
+    scenario.stack.attention_efficiency = row.scenario.stack.attention_efficiency;
+  return scenario;
+}
+
 std::vector<std::vector<double>> PreparedRowModel::predict(
     const std::vector<std::vector<double>>& points) {
   // Each task predicts one measured run (a row) with one vector of parameter values (a point). The
   // tasks of a row are consecutive, so a row that is slow to simulate is spread over all workers.
   const auto work = [&](std::size_t i) {
     const PreparedRow& row = rows_[i / points.size()];
-    const Scenario scenario =
-        put_in(parameters_, points[i % points.size()], row.scenario, rows_.front().scenario);
+    const Scenario scenario = scenario_at(row, points[i % points.size()]);
     return to_bytes(predict_step_time(scenario, row.job).value());
   };
   const std::vector<WorkResult> results = map_in_workers(rows_.size() * points.size(), work, pool_);
@@ -71,7 +78,7 @@ std::vector<double> PreparedRowModel::predict_unchanged() const {
 
 std::vector<Observation> PreparedRowModel::observations(const std::vector<double>& values) const {
   const auto work = [&](std::size_t i) {
-    Scenario scenario = put_in(parameters_, values, rows_[i].scenario, rows_.front().scenario);
+    Scenario scenario = scenario_at(rows_[i], values);
     scenario.software.measured_runs.clear();
     const Report report = stepcast::predict(scenario, rows_[i].job, {}).report;
     return to_json(std::vector{observation_of("", scenario, report)});

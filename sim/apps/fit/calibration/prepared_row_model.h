@@ -14,6 +14,9 @@ namespace stepcast {
 struct PreparedRow {
   Scenario scenario;
   Job job;
+  /// Whether the row replaces the stack's attention kernel. The stack's `attention_efficiency` does
+  /// not apply to another kernel, so the row cannot fit it.
+  bool replaces_attention = false;
 };
 
 /// Returns `row` with the parameters in its profiles. A parameter is given as its value in the
@@ -41,6 +44,8 @@ class PreparedRowModel : public RowModel {
   std::vector<Observation> observations(const std::vector<double>& values) const;
 
  private:
+  Scenario scenario_at(const PreparedRow& row, const std::vector<double>& values) const;
+
   const std::vector<PreparedRow>& rows_;
   std::vector<const FitParameter*> parameters_;
   WorkerPoolOptions pool_;
