@@ -170,6 +170,22 @@ TEST(Validate, CollectivesWithoutNodesFillTheirNodes) {
   EXPECT_EQ(set.samples.at(0).row.nodes, 2);
 }
 
+TEST(Validate, TheTableOfOneMachineKeepsAForcedAlgorithm) {
+  CollectiveSamples set;
+  add_table(table_file("forced.csv",
+                       "collective,n_gpus,size_bytes,time_us,notes\n"
+                       "all_reduce,8,1073741824,4100,\n"
+                       "all_reduce,8,1073741824,5300,Ring forced\n"
+                       "all_to_all,8,1073741824,2700,Ring forced; one process\n"),
+            load_topology("dgx-h100", kShipped), set);
+  const NetworkProfile profile =
+      for_generation(load_network_profile("nccl-ib", kShipped), "hopper");
+  // Without the phrase, NVLS is chosen, which is faster.
+  EXPECT_GT(set.samples.at(1).predicted_s(profile), 1.2 * set.samples.at(0).predicted_s(profile));
+  EXPECT_TRUE(set.samples.at(2).row.settings.choice.is_free());
+  EXPECT_TRUE(set.samples.at(2).row.settings.launch == BenchLaunch::kSingleProcess);
+}
+
 TEST(Validate, AnExactPredictionOfACellIsInsideItsInterval) {
   RowAnswer row;
   row.cell = "a";

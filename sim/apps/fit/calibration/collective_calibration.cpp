@@ -121,7 +121,6 @@ NcclTestsRun run_of(const std::string& file, int line, const CsvCells& cells, co
                    .op = find_bench_op(cells.text("collective")),
                    .ranks = ranks,
                    .hosts = cells.integer("nodes").value_or(divided_up(ranks, node.gpus)),
-                   .launch = launch_of(cells.text("notes")),
                    .points = {{.line = line,
                                .size = cells.integer("size_bytes").value_or(0),
                                .time_us = cells.number("time_us").value_or(0)}}};
@@ -194,7 +193,7 @@ void add_table(const std::string& file, const Topology& topology, CollectiveSamp
       continue;
     }
     try {
-      add_run(run_of(file, record.line, cells, topology.node), topology, set);
+      add_run(run_of(file, record.line, cells, topology.node), topology, set, cells.text("notes"));
     } catch (const Error& error) {
       problems.push_back(
           {.file = file, .line = record.line, .column = 0, .path = {}, .message = error.what()});
@@ -203,7 +202,8 @@ void add_table(const std::string& file, const Topology& topology, CollectiveSamp
   if (!problems.empty()) throw Error(ErrorKind::kInput, std::move(problems));
 }
 
-void add_run(const NcclTestsRun& run, const Topology& topology, CollectiveSamples& set) {
+void add_run(const NcclTestsRun& run, const Topology& topology, CollectiveSamples& set,
+             const std::string& notes) {
   CollectiveSystem system;
   system.name = topology.name;
   system.network_profile = topology.network_profile;
@@ -216,6 +216,7 @@ void add_run(const NcclTestsRun& run, const Topology& topology, CollectiveSample
   row.per_node = (run.ranks + row.nodes - 1) / row.nodes;
   row.nic_bandwidth = topology.node.nic_bandwidth;
   row.settings.launch = run.launch;
+  if (!notes.empty()) read_collective_notes(notes, row);
   if (row.nodes > topology.num_nodes || row.per_node > topology.node.gpus)
     throw Error(ErrorKind::kInput, run.file + ": " + counted(run.ranks, "rank") + " on " +
                                        counted(row.nodes, "node") + " are more than topology \"" +

@@ -40,8 +40,9 @@ Calibration calibrate(const std::vector<const CollectiveSample*>& samples,
 
 /// A log's points as samples of the topology it was run on. Hosts are nodes of the topology, unless
 /// its nodes are larger than hosts (racks of one NVLink domain), which are then filled. Throws
-/// Error(kInput) when the topology has not got so many GPUs.
-void add_run(const NcclTestsRun& run, const Topology& topology, CollectiveSamples& set);
+/// Error(kInput) when the topology has not got so many GPUs. `notes` are those of a table's row.
+void add_run(const NcclTestsRun& run, const Topology& topology, CollectiveSamples& set,
+             const std::string& notes = "");
 
 /// The rows of a table of collectives (collective, nodes, n_gpus, size_bytes, time_us, and quality
 /// and notes where it has them) as samples of the topology. Throws Error as read_csv_file() and

@@ -112,20 +112,6 @@ BytesPerSec nic_rate(const Topology& topology, double gbps) {
   return BytesPerSec(gbps * 1e9 / 8 * gpus_per_nic);
 }
 
-/// "peak table, Ring forced" and the like.
-void read_notes(const std::string& notes, TimedCollective& row) {
-  const auto says = [&](std::string_view words) { return states_phrase(notes, words); };
-  row.settings.launch = launch_of(notes);
-  if (says(kRingMark)) row.settings.choice.algorithms = {Algorithm::kRing};
-  if (says(kTreeMark)) row.settings.choice.algorithms = {Algorithm::kTree};
-  if (says(kNvlsMark)) row.settings.choice.algorithms = {Algorithm::kNvls};
-  if (says(kNvlsTreeMark)) row.settings.choice.algorithms = {Algorithm::kNvlsTree};
-  if (says(kSharpMark)) row.settings.choice.algorithms = {Algorithm::kSharp};
-  // Over several nodes NCCL's NVLS is joined by SHARP, or by trees where that is off. The published
-  // rows halve from two nodes to four, as only trees do.
-  if (says(kNvlsMark) && row.nodes > 1) row.settings.choice.algorithms = {Algorithm::kNvlsTree};
-}
-
 /// Hosts -> NVLink domains.
 void place(const CollectiveSystem& system, std::int64_t hosts, TimedCollective& row) {
   const std::int64_t hosts_per_domain =
@@ -184,13 +170,28 @@ TimedCollective read_collective_row(const CsvCells& cells, const CollectiveSyste
     row.skipped = "more GPUs in a node than system " + system.name + " has";
   else if (row.nodes > 1 && row.nic_bandwidth.value() <= 0)
     row.skipped = "the network bandwidth was not published";
-  read_notes(cells.text("notes"), row);
   try {
     row.op = find_bench_op(cells.text("collective"));
   } catch (const Error&) {
     row.skipped = "collective \"" + cells.text("collective") + "\" is not predicted";
   }
+  read_collective_notes(cells.text("notes"), row);
   return row;
+}
+
+void read_collective_notes(const std::string& notes, TimedCollective& row) {
+  const auto says = [&](std::string_view words) { return states_phrase(notes, words); };
+  row.settings.launch = launch_of(notes);
+  // NCCL_ALGO has no effect on sends and receives.
+  if (row.op == CollectiveKind::kAllToAll || row.op == CollectiveKind::kSendRecv) return;
+  if (says(kRingMark)) row.settings.choice.algorithms = {Algorithm::kRing};
+  if (says(kTreeMark)) row.settings.choice.algorithms = {Algorithm::kTree};
+  if (says(kNvlsMark)) row.settings.choice.algorithms = {Algorithm::kNvls};
+  if (says(kNvlsTreeMark)) row.settings.choice.algorithms = {Algorithm::kNvlsTree};
+  if (says(kSharpMark)) row.settings.choice.algorithms = {Algorithm::kSharp};
+  // Over several nodes NCCL's NVLS is joined by SHARP, or by trees where that is off. The published
+  // rows halve from two nodes to four, as only trees do.
+  if (says(kNvlsMark) && row.nodes > 1) row.settings.choice.algorithms = {Algorithm::kNvlsTree};
 }
 
 BenchLaunch launch_of(const std::string& notes) {

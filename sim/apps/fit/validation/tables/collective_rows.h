@@ -55,6 +55,10 @@ struct TimedCollective {
 
 TimedCollective read_collective_row(const CsvCells& cells, const CollectiveSystem& system);
 
+/// Sets the launch and the algorithm of `row` from phrases such as "Ring forced". The row's
+/// operation and nodes must be set.
+void read_collective_notes(const std::string& notes, TimedCollective& row);
+
 /// "one process 8 GPUs (-g 8)", "torch bench (all_reduce_bench.py)": as the notes say.
 BenchLaunch launch_of(const std::string& notes);
 
