@@ -74,6 +74,8 @@ TEST(StepScenario, SchedulesHaveTheNamesOfPlans) {
 TEST(StepScenario, NothingReplacesWhatARowStates) {
   EXPECT_EQ(shipped().model_name("MPT-1.3B"), "MPT-1.3B");
   EXPECT_EQ(shipped().model_name("Qwen3 1.7B"), "qwen3-1.7b");
+  EXPECT_EQ(shipped().model_name("Qwen3-1_7B"), "qwen3-1.7b");
+  EXPECT_EQ(shipped().model_name("Megatron 17B"), "Megatron 17B");
   StepRow row = plain_row();
   row.num_layers.reset();
   row.vocab_size = 32000;

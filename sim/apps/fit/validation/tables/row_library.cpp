@@ -132,6 +132,10 @@ std::string RowLibrary::model_name(const std::string& label) const {
   std::vector<std::string> sized;
   for (const auto& [name, file] : shipped_files(library_, &Library::model_file)) {
     if (has_fractional_size(label) && !has_fractional_size(name)) continue;
+    // Likewise, "17B" must not match "1.7b".
+    if (has_fractional_size(name) &&
+        lower_case(label).ends_with(letters_and_digits(name.substr(name.size() - 4))))
+      continue;
     if (letters_and_digits(name) == wanted) return name;
     if (letters_and_digits(without_sizes(name)) == wanted) sized.push_back(name);
   }
