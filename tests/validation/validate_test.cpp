@@ -118,6 +118,21 @@ TEST(Validate, AFitPredictsARowWithItsSwitchesButDoesNotKeepThem) {
   EXPECT_NE(fit.stack.attention_implementation, "FA2");
 }
 
+TEST(Validate, AFitIgnoresQualityCInEitherCase) {
+  std::string unreliable = kSmallGpt;
+  unreliable.replace(0, 5, "B,k,c");
+  FitOptions options;
+  options.stack = "megatron-lm-2022";
+  const std::string file = table_file("quality.csv", kStepHeader + unreliable);
+  try {
+    fit_stack(file, kShipped, options);
+    FAIL() << "the row was fitted";
+  } catch (const Error& error) {
+    // A row that took part and was skipped would be named after this text.
+    EXPECT_TRUE(std::string(error.what()).ends_with("can be predicted")) << error.what();
+  }
+}
+
 TEST(Validate, ARowChangesTheSizesOfItsNamedModel) {
   const RowAnswer row = first_answer_of(
       "id,framework,cluster,n_gpus,model,hidden_size,num_experts,experts_per_token,"

@@ -14,6 +14,7 @@
 #include "sim/apps/fit/validation/validate.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
+#include "sim/base/text_encoding.h"
 #include "sim/predict/result/step_report.h"
 
 namespace stepcast {
@@ -46,7 +47,7 @@ bool is_selected(const StepRow& row, const FitOptions& options) {
 
 /// `is_own` says whether the stack that predicts the row is the fitted one.
 bool takes_part(const StepRow& row, bool is_own, const FitOptions& options) {
-  if (row.out_of_memory || !row.step_time_s || row.quality == "C") return false;
+  if (row.out_of_memory || !row.step_time_s || lower_case(row.quality) == "c") return false;
   const std::vector<std::string>& names = options.frameworks;
   if (names.empty() ? !is_own : std::ranges::count(names, row.framework) == 0) return false;
   return is_selected(row, options);

@@ -134,7 +134,7 @@ std::vector<SourcedRun> timed_runs(const std::string& input, const Library& libr
   if (kind != LedgerKind::kFinetuning) require_step_times(table);
   std::erase_if(table.records, [&](const CsvRecord& record) {
     const CsvCells cells(table, record);
-    return cells.text("quality") == "C" ||
+    return cells.keyword("quality") == "c" ||
            (!options.frameworks.empty() &&
             std::ranges::count(options.frameworks, cells.text("framework")) == 0);
   });
