@@ -79,7 +79,8 @@ class Counting(InAFolder):
         self.assertIn('"double_backward": true', capture.text)
 
     def test_common_idioms_work_and_report_only_what_is_ignored(self) -> None:
-        capture = self.capture("PYTORCH_ALLOC_CONF=max_split_size_mb:128 python idioms.py", 1)
+        capture = self.capture("PYTORCH_ALLOC_CONF=expandable_segments:True python idioms.py", 1)
+        self.assertIn('"expandable_segments": true', capture.text)
         self.assertRegex("\n".join(capture.warnings), r"^.*a tensor of class Image.*\n.*max_split_size_mb.*$")
 
     def test_data_parallel_on_several_gpus_is_refused(self) -> None:

@@ -15,6 +15,10 @@ def train(model, x):
         optimizer.zero_grad()
 
 
+def allocator_settings():
+    torch.cuda.memory._set_allocator_settings("max_split_size_mb:256")
+
+
 def moved_modules():
     for model in (nn.LazyLinear(2), torch.jit.script(nn.Linear(8, 2)), nn.DataParallel(nn.Linear(8, 2))):
         model.cuda()(rows()).sum().backward()
@@ -81,6 +85,7 @@ class ListsItsParameters(nn.Linear):
         return [self.weight, self.bias]
 
 
-for idiom in (moved_modules, sanity_checks, padded_inference, sparse_matrices, subclass, view_or_reshape, default_type):
+for idiom in (allocator_settings, moved_modules, sanity_checks, padded_inference, sparse_matrices, subclass,
+              view_or_reshape, default_type):
     idiom()
 train(ListsItsParameters(8, 8).cuda(), rows())

@@ -44,6 +44,10 @@ REFUSED = {"caching_allocator_alloc": NO_ALLOCATOR, "caching_allocator_delete": 
            "export_dot": "turn CUDA graphs off", "export_graph_data": "turn CUDA graphs off"}
 
 
+def allocator_options() -> str:
+    return os.environ.get("PYTORCH_CUDA_ALLOC_CONF", os.environ.get("PYTORCH_ALLOC_CONF", "")).replace(" ", "")
+
+
 class _Runtime:
     """Stands in for torch.cuda.cudart(), with which scripts start a profiler or pin memory."""
     cudaError = types.SimpleNamespace(success=0)
@@ -152,7 +156,8 @@ def install(settings: Settings, findings: Findings) -> None:
                           "which the script turns off")
 
     def configure_allocator(env: str) -> None:
-        os.environ["PYTORCH_CUDA_ALLOC_CONF"] = env
+        keeps = "expandable_segments:True" in allocator_options() and "expandable_segments" not in env
+        os.environ["PYTORCH_CUDA_ALLOC_CONF"] = env + ",expandable_segments:True" * keeps
 
     members = {**{name: sensor(name) for name in SENSORS}, **{name: returning(value) for name,
                                                               value in ANSWERS.items()},

@@ -46,10 +46,6 @@ ALLOCATOR_OPTIONS_NOT_MODELED = ("max_split_size_mb", "max_non_split_rounding_mb
                                  "garbage_collection_threshold", "backend:cudaMallocAsync")
 
 
-def _allocator_options() -> str:
-    return os.environ.get("PYTORCH_CUDA_ALLOC_CONF", os.environ.get("PYTORCH_ALLOC_CONF", "")).replace(" ", "")
-
-
 def _uses_tf32(backend: Any) -> bool:
     return backend.fp32_precision == "tf32" and os.environ.get("NVIDIA_TF32_OVERRIDE") != "0"
 
@@ -305,7 +301,7 @@ class Session:
         predicted.batch = self._checked_batch(predicted)
         if omitted := self.steps.omitted_inference(predicted):
             self._findings.warn("inference_omitted", *omitted)
-        if ignored := [name for name in ALLOCATOR_OPTIONS_NOT_MODELED if name in _allocator_options()]:
+        if ignored := [name for name in ALLOCATOR_OPTIONS_NOT_MODELED if name in queries.allocator_options()]:
             self._findings.warn("allocator_option_ignored",
                                 f"memory is predicted without the allocator's {' and '.join(ignored)}, so its "
                                 "fragmentation may differ", "")
@@ -325,7 +321,7 @@ class Session:
                 "steps": len(self.steps.finished), "period": step.period,
                 "tf32_matmul": has_tf32 and _uses_tf32(torch.backends.cuda.matmul),
                 "tf32_convolution": has_tf32 and _uses_tf32(torch.backends.cudnn.conv),
-                "expandable_segments": "expandable_segments:True" in _allocator_options(),
+                "expandable_segments": "expandable_segments:True" in queries.allocator_options(),
                 "cudnn_benchmark": bool(torch.backends.cudnn.benchmark),
                 **({"compute_capability": settings.compute_capability} if settings.has_own_capability else {}),
                 **({"double_backward": True} if self._sites.has_double_backward else {}),
