@@ -430,6 +430,7 @@ TEST(PriceLists, UnusedWordsAndDroppedPricesAreNamed) {
            {"GPU,Price,Storage\nH100,2,$500", "\"storage\" is ignored"},
            {"GPU,Price,InfiniBand\nH100,2,-", "is taken as Ethernet"},
            {"GPU,Price,Network (GB/s)\nH100,2,50", "\"50 GB/s\" of offer is ignored"},
+           {"GPU,Price,Network\nH100,2,100G Ethernet + 4x400G RoCE", "without \"400 g\""},
            {"GPU,Price,Network\nH100,2,no NVLink", "without \"no\""},
            {"GPU,Price,Network\nH100,2,100G Ethernet + 3.2T IB", "without \"3.2 t InfiniBand\""}}) {
     const SheetOutcome outcome = outcome_of_sheet(table);
@@ -582,6 +583,14 @@ TEST(OfferNetworks, VendorsNamesOfNetworksGiveTheKindAndTheSpeed) {
                   {"200G (1.6 Tbps per node)", "nccl-ib 200"},
                   {"1.6 Tbps GPU fabric", "nccl-ib 200"},
                   {"HDR x4", "nccl-ib 100"},
+                  {"1.6 Tbps (200G x8)", "nccl-ib 200"},
+                  {"8x HDR (1.6 Tbps)", "nccl-ib 200"},
+                  {"8x ConnectX-6, 1.6 Tbps", "nccl-ib 200"},
+                  {"8x ConnectX-6 200G, total 1.6 Tbps", "nccl-ib 200"},
+                  {"4x HDR 800 Gb/s", "nccl-ib 100"},
+                  {"2x ConnectX-7, 400G total", "nccl-ib 50"},
+                  {"2x1.6T", "nccl-ib 400"},
+                  {"1.6 Tbps (8x200G per GPU)", "warning"},
                   {"2x InfiniBand", "warning"},
                   {"Gigabit Ethernet", "warning"},
                   {"4x 2x200G", "warning"},

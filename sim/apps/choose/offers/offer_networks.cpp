@@ -18,6 +18,10 @@
 namespace stepcast {
 namespace {
 
+/// Unless the text says otherwise, a speed from 100 to below 1000 Gb/s is assumed to be per GPU,
+/// and any other speed to be per node.
+constexpr double kLeastNodeGigabits = 1000, kLeastNicGigabits = 100;
+
 struct StatedNetwork {
   const NetworkKind* kind = nullptr;
   double nics = 0, gigabits = 0;  ///< the NIC count and the speed in Gb/s; 0 if not stated
@@ -45,11 +49,11 @@ constexpr std::pair<std::string_view, std::string_view> kNetworkPhrases[] = {
     {"efav 3", "efa"},
     {"efav 4", "efa"},
     {"spectrum x", "spectrumx"},
-    {"connectx 6", ""},
-    {"connectx 7", ""},
-    {"connectx 8", ""},
-    {"cx 7", ""},
-    {"bluefield 3", ""},
+    {"connectx 6", "nic"},
+    {"connectx 7", "nic"},
+    {"connectx 8", "nic"},
+    {"cx 7", "nic"},
+    {"bluefield 3", "nic"},
     {"non blocking", ""},
     {"rail optimized", ""},
     {"fat tree", ""},
@@ -105,12 +109,15 @@ void add_stated_speed(StatedNetwork& stated, double nics, double number, const s
     stated.has_unknown_word |= gigabits == 0;
     stated.gigabits = gigabits;
     stated.nics = links;
-  } else if (std::max(gigabits, stated.gigabits) !=
-             (links > 0 ? links : 8) * std::min(gigabits, stated.gigabits)) {
+  } else if ((nics > 0 && gigabits > stated.gigabits) ||
+             std::max(gigabits, stated.gigabits) !=
+                 (links > 0 ? links : 8) * std::min(gigabits, stated.gigabits)) {
     stated.unused.push_back(number_text(number) + " " + unit);
     stated.has_other_speed = true;
   } else if (links == 0 && !stated.is_per_node) {
     stated.is_per_node = stated.gigabits > gigabits;
+  } else if (stated.gigabits >= kLeastNodeGigabits) {
+    stated.nics = links;
   }
 }
 
@@ -119,6 +126,8 @@ StatedNetwork read_stated_network(const std::string& text) {
       {"edr", 100}, {"hdr", 200}, {"ndr", 400}, {"xdr", 800}};
   StatedNetwork stated;
   double number = 0, nics = 0;
+  int speeds = 0;
+  bool is_link_speed = false;  // The first speed is a factor, as in "8x400G" and "400G x8".
   const QuoteWords words = network_words(text, stated.unused);
   for (std::size_t i = 0; i < words.size(); ++i) {
     const std::string& word = words[i];
@@ -138,6 +147,9 @@ StatedNetwork read_stated_network(const std::string& text) {
       stated.has_unknown_word |= nics != 0;
       nics = std::exchange(number, 0);
     } else if (is_listed(word, "g gb gbe gbps gbit gigabit t tb tbps tbit")) {
+      if (++speeds == 1)
+        is_link_speed =
+            (i > 1 && words[i - 2] == "x") || (i + 1 < words.size() && words[i + 1] == "x");
       add_stated_speed(stated, nics, number, word);
       number = nics = 0;
     } else if (is_listed(word, "node server instance vm host total aggregate gpu")) {
@@ -156,6 +168,12 @@ StatedNetwork read_stated_network(const std::string& text) {
     // more specific type. It is the one that comes later in the table of network kinds.
     if (kind && (!stated.kind || kind > stated.kind)) stated.kind = kind;
   }
+  // In "8x HDR (1.6 Tbps)" and "2x NIC, 400G total", the speed is that of all links together.
+  if (stated.nics > 0 && !is_link_speed &&
+      (stated.gigabits >= kLeastNodeGigabits ||
+       stated.gigabits == stated.nics * stated.port_gigabits ||
+       (speeds == 1 && has_word(words, "total aggregate"))))
+    stated.gigabits /= stated.nics;
   // With a NIC count but no speed, as in "4x HDR", use the generation's port speed.
   if (stated.gigabits == 0 && stated.nics + nics > 0) {
     stated.nics += nics;
@@ -169,9 +187,6 @@ StatedNetwork read_stated_network(const std::string& text) {
 }  // namespace
 
 void apply_stated_network(Offer& offer, const Library& library, const NoteListener& warn) {
-  // Unless the text says otherwise, a speed from 100 to below 1000 Gb/s is assumed to be per GPU,
-  // and any other speed to be per node.
-  constexpr double kLeastNodeGigabits = 1000, kLeastNicGigabits = 100;
   StatedNetwork stated = read_stated_network(offer.network);
   const std::string place = offer.file + ": network = \"" + offer.network + "\" of " + offer.name;
   if (!stated.unused.empty() && !stated.has_unknown_word)
