@@ -487,10 +487,18 @@ class SheetReader {
             "\"interruptions_per_node_day\" changes that");
     }
     // Among several prices, the row's term may belong to another one.
-    if ((of_row.hours > hours || (of_row.term == Term::kSpot && term != Term::kSpot)) &&
-        (own.hours > 0 || price.row.cells(ColumnRole::kPrice).size() == 1))
+    const bool has_row_term = own.hours > 0 || price.row.cells(ColumnRole::kPrice).size() == 1;
+    if (has_row_term &&
+        (of_row.hours > hours || (of_row.term == Term::kSpot && term != Term::kSpot)))
       state_unused(price.row,
                    {price.row_term.cell.column, cited_words({price.row_term.cell.text})});
+    else if (!has_hours &&
+             (own.bills_beyond(hours) || ((has_row_term || !is_own) && of_row.bills_beyond(hours))))
+      state(price.row,
+            "a term or a bill of " +
+                number_text(std::max(own.billing_hours, of_row.billing_hours) / 24, 3) +
+                " days is ignored beside a shorter term; remove one of them",
+            "unused_quote_words");
     if (is_own || of_row.hours > 0 || has_hours) return;
     if (commitment_line_ > 0 && price.cell.column && price.row.cells(ColumnRole::kTerm).empty())
       throw price.row.error(price.cell, "may need the commitment that line " +

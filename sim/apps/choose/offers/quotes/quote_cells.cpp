@@ -313,8 +313,7 @@ QuotedTerm read_term(const QuoteWords& given, double unit_hours) {
   if (quoted.hours > 0 && quoted.hours <= 1 && quoted.term == Term::kReserved) quoted.term = {};
   if (quoted.hours <= 1) quoted.hours = 0;
   // "Annual (3 months prepaid)" has two lengths, unlike "1 week, billed monthly".
-  if (quoted.hours > 0 && quoted.billing_hours > std::max(quoted.hours, kHoursPerQuotedMonth))
-    quoted.is_readable = false;
+  if (quoted.hours > 0 && quoted.bills_beyond(quoted.hours)) quoted.is_readable = false;
   if (quoted.hours > 0 && has_word(words, "none")) quoted.unused.emplace_back("no commitment");
   return quoted;
 }

@@ -61,6 +61,12 @@ struct QuotedTerm {
   /// False if the text has a number without a unit, or contradicts itself.
   bool is_readable = true;
   QuoteWords unused = {};
+
+  /// Returns whether the billing period, such as "annual", contradicts a commitment of `length`
+  /// hours. Monthly bills suit any length.
+  bool bills_beyond(double length) const {
+    return billing_hours > length && billing_hours > kHoursPerQuotedMonth;
+  }
 };
 
 /// Parses a rental term such as "1 Year Reserved", "min. 2 weeks" or "Pay as you go". A number

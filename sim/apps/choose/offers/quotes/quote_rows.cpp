@@ -338,6 +338,8 @@ RowTerm term_of_row(const QuoteRow& row) {
     QuotedTerm& known = all.quoted;
     const bool are_reservations = known.term >= Term::kReserved && term.term >= Term::kReserved;
     if ((known.hours > 0 && term.hours > 0 && known.hours != term.hours) ||
+        (known.hours > 0 && term.bills_beyond(known.hours)) ||
+        (term.hours > 0 && known.bills_beyond(term.hours)) ||
         (known.term && term.term && known.term != term.term && !are_reservations))
       throw row.error(cell, "contradicts \"" + all.cell.text + "\"; correct one of them");
     if (all.cell.column == nullptr || term.hours > 0 || (term.term && known.hours == 0))
