@@ -363,6 +363,7 @@ TEST(PriceLists, OtherCurrenciesScalesAndAbsurdPricesAreRefused) {
                   {"36-month commitment\nGPU,Price\nH100,2", "commitment that line 1"},
                   {"GPU,Price,Term\nH100,2,1 year\n,1.9,2 years", "has no GPU"},
                   {"GPU,Price,Term\nH100,2,<1 year", "is not one term"},
+                  {"GPU,Price,Term\nH100,2,6 months + 6 months", "is not one term"},
                   {"GPU,Price,Commitment\nH100,2,64 GPUs", "is not one term"},
                   {"GPU,Price,Term\nH100,2,annual (3 months prepaid)", "is not one term"},
                   {"GPU,Price,Commitment,Billing period\nH100,2,annual,1 month", "contradicts"},
