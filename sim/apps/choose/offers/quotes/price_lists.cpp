@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "sim/apps/choose/offers/quotes/quote_rows.h"
+#include "sim/base/numerics/arithmetic.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
 #include "sim/base/text_encoding.h"
@@ -527,6 +528,14 @@ class SheetReader {
     };
     const bool counts_nodes = is_in_nodes(count);
     const std::int64_t gpus = count.number * (counts_nodes ? node_size(price) : 1);
+    // The bill depends on the size of a node, so a count in the other unit must confirm that size.
+    if (count.restated > 0 && (counts_nodes || is_per_instance))
+      if (const std::int64_t node = node_size(price);
+          counts_nodes ? count.restated != gpus && count.restated != node
+                       : count.restated != divided_up(gpus, node))
+        throw price.row.error(price.size.cell,
+                              "does not agree with nodes of " + counted(node, "GPU") +
+                                  "; correct it, or add a column \"GPUs per node\"");
     const bool is_plain =
         column && column->name == "gpus" && price.has_plain_heading() && !is_per_instance;
     const bool is_one_node = !counts_nodes && price.fits_one_node(gpus);

@@ -500,6 +500,11 @@ std::optional<QuotedCount> read_count(const std::string& text) {
   count.number = numbers.front();
   if (is_product) count.gpus_per_node = numbers.back();
   count.counts_nodes |= is_product;
+  if (const double other = restates ? number_in_term(remark[0]).value_or(0) : 0;
+      other > 0 && other <= kMaxGpus && other != static_cast<double>(count.number)) {
+    count.restated = static_cast<std::int64_t>(other);
+    count.counts_gpus |= !count.counts_nodes;
+  }
   return count;
 }
 

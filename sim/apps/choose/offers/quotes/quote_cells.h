@@ -107,6 +107,7 @@ struct QuotedCount {
   CountBound bound = CountBound::kExact;
   bool counts_nodes = false, counts_gpus = false;
   std::int64_t gpus_per_node = 0;  ///< GPUs per node if stated, such as 8 for "32 x 8"
+  std::int64_t restated = 0;       ///< the count in the other unit, such as 32 for "256 (32 nodes)"
   bool is_order_assumed = false;   ///< Neither factor of a product has a unit.
   QuoteWords unused = {};
 };
