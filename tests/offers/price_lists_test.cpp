@@ -358,6 +358,7 @@ TEST(PriceLists, OtherCurrenciesScalesAndAbsurdPricesAreRefused) {
                   {"GPU,Price,Notes\nH100,2,for CAD users; EUR only", "\"eur\""},
                   {"GPU,Price,Term\nH100,2,1 year not required", "is not one term"},
                   {"Canadian dollars\nGPU,Price\nH100,$2", "as line 1"},
+                  {"GPU,Price per 100 GPU hours\nH100,200", "times the shipped price"},
                   {"GPU,Price (USD mn)\nH100,4.5", "scaled by \"mn\""},
                   {"GPU,Price\nH100,$4.5M", "times the shipped price"},
                   {"36-month commitment\nGPU,Price\nH100,2", "commitment that line 1"},

@@ -336,7 +336,10 @@ PriceUnit read_price_unit(const QuoteWords& given) {
     const bool follows_per = i > 0 && words[i - 1] == "per";
     const bool is_minimum = !follows_per && begins_minimum(words, i);
     if (const auto number = number_in_term(word); number && is_listed(next, "gpu gpus x")) {
-      if (is_minimum && *number > 1)
+      // In "per 100 GPU hours", the number is too large for an instance, and counts hours.
+      const bool counts_hours =
+          *number > 16 && i + 2 < words.size() && is_listed(words[i + 2], "hours hrs");
+      if ((is_minimum && *number > 1) || counts_hours)
         unit.rest.insert(unit.rest.end(), {word, "gpus"});
       else
         unit.gpus = static_cast<std::int64_t>(std::min(*number, 1e7));
