@@ -7,6 +7,7 @@
 #include "sim/apps/choose/offers/decision_text.h"
 #include "sim/apps/choose/offers/offer_files.h"
 #include "sim/apps/choose/offers/offers_text.h"
+#include "sim/apps/choose/offers/rental.h"
 #include "sim/apps/choose/offers/run_pricing.h"
 #include "sim/apps/choose/offers/size_search.h"
 #include "sim/predict/load/load_scenario.h"
@@ -230,6 +231,14 @@ TEST(CompareOffers, AllGpusOfAFixedSizeAreCandidates) {
   ASSERT_TRUE(comparison.first());
   EXPECT_EQ(comparison.first()->max_gpus, 12);
   EXPECT_EQ(compare_quotes("gpu,price,max_gpus\nH100,2,12").plans.at(0).max_gpus, 12);
+}
+
+TEST(CompareOffers, TheLeastTimeBilledFollowsTheGpusThatAreBilled) {
+  // In multiples of 48, a job on 64 GPUs is billed for 96, which are rented by the day.
+  Offer offer;
+  offer.rented_in = 48;
+  EXPECT_EQ(as_rented({}, offer, {}, 48).min_rental, Seconds(3600));
+  EXPECT_EQ(as_rented({}, offer, {}, 64).min_rental, Seconds(kDay));
 }
 
 TEST(CompareOffers, TheTermsOfAnOfferReachEveryFigure) {

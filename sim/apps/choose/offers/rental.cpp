@@ -36,7 +36,8 @@ Seconds time_to_load_and_save(const WorkloadFacts& facts) {
 
 RunSettings as_rented(RunSettings run, const Offer& offer, const WorkloadFacts& facts,
                       std::int64_t gpus) {
-  gpus = std::max(gpus, offer.has_fixed_size ? offer.max_gpus : offer.rented_in);
+  if (offer.rented_in > 1) gpus = divided_up(gpus, offer.rented_in) * offer.rented_in;
+  if (offer.has_fixed_size) gpus = std::max(gpus, offer.max_gpus);
   const RentalSize& size = *std::ranges::lower_bound(kRentalSizes, gpus, {}, &RentalSize::max_gpus);
   if (!run.setup) run.setup = size.start + time_to_load_and_save(facts);
   if (!run.min_rental) run.min_rental = size.least_billed;
