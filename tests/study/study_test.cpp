@@ -167,6 +167,25 @@ TEST(Study, AnInvalidValueRejectsOnlyItsRowButAnInvalidOptionTheStudy) {
   EXPECT_THROW(SmallStudy(R"("gpus": [8], "num_gpus": [4])"), Error);
 }
 
+TEST(Study, NamesTheSettingsThatAPlanNeeds) {
+  const ScratchFolder folder;
+  // The logits of 65,536 tokens fit in memory only with a chunked loss.
+  const Study study{"long",
+                    folder.write("s.json", R"({"model": "llama3.2-1b", "topology": "h100",
+      "stack": "transformers", "num_gpus": 1,
+      "training": {"seq_len": 65536, "global_batch_size": 8}})"),
+                    {}};
+  StudyOptions options;
+  options.options_for = [](const Scenario&) {
+    SearchOptions quick;
+    quick.effort = 0.02;
+    quick.economies.assign(economies().begin(), economies().end());
+    return quick;
+  };
+  const std::string table = study_table(study, run_study(study, kShipped, options, nullptr));
+  EXPECT_NE(table.find("training.loss=chunked"), std::string::npos) << table;
+}
+
 TEST(Study, CountsImagesAsImages) {
   const Study study{"images", "live-resnet-1", {}};
   const std::string table =

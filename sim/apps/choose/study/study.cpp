@@ -96,7 +96,8 @@ std::string answer_of(const SearchResult& result) {
   json.member("num_gpus", result.questions.front().num_gpus);
   json.key("plan");
   write_plan(json, best.plan);
-  json.member("plan_text", to_text(best.plan));
+  json.member("plan_text", to_text(best.plan) + set_options(result.economies.front()));
+  write_economies(json, result.economies.front());
   if (!report.facts->counts_tokens()) json.member("unit", report.facts->unit);
   json.member("step_time_s", best.step_time.value());
   json.member("expected_step_time_s", best.expected_step_time.value());
