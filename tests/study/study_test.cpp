@@ -5,6 +5,7 @@
 
 #include "sim/base/fingerprint.h"
 #include "sim/base/printed.h"
+#include "sim/base/quantity_text.h"
 #include "sim/predict/load/load_scenario.h"
 #include "sim/scenario/written_out.h"
 #include "tests/study/small_study.h"
@@ -184,6 +185,18 @@ TEST(Study, NamesTheSettingsThatAPlanNeeds) {
   };
   const std::string table = study_table(study, run_study(study, kShipped, options, nullptr));
   EXPECT_NE(table.find("training.loss=chunked"), std::string::npos) << table;
+}
+
+TEST(Study, TheRentIncludesANetworkWithAnHourlyPrice) {
+  const SmallStudy small(R"("num_gpus": [16], "training.global_batch_size": [16],
+      "topology.network_hardware.price_per_switch_hour": ["30 USD/h"])");
+  const auto answers = run_study(small.study, kShipped, quick_options(), nullptr);
+  const JsonValue answer = parse_json(*answers.at(0).answer, "answer").root();
+  ASSERT_TRUE(answer.member("network_per_trillion_tokens_usd"));
+  const Dollars all(*answer.member("rent_per_trillion_tokens_usd")->as_number() +
+                    *answer.member("network_per_trillion_tokens_usd")->as_number());
+  EXPECT_NE(study_table(small.study, answers).find(to_text(all)), std::string::npos);
+  EXPECT_NE(study_csv(small.study, answers).find("refused,network_per"), std::string::npos);
 }
 
 TEST(Study, CountsImagesAsImages) {

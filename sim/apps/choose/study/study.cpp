@@ -107,6 +107,10 @@ std::string answer_of(const SearchResult& result) {
               (report.expected_step_time * report.steps_per_trillion_tokens).value());
   json.member("rent_per_trillion_tokens_usd",
               (report.rent_per_step * report.steps_per_trillion_tokens).value());
+  const bool bills_network = billed_network_price(result.questions.front()) > DollarsPerHour{};
+  if (bills_network)
+    json.member("network_per_trillion_tokens_usd",
+                (report.network_per_step * report.steps_per_trillion_tokens).value());
   const auto owned = owned_cost(result.questions.front(), report);
   if (owned)
     json.member("owned_cost_per_trillion_tokens_usd",
@@ -116,8 +120,7 @@ std::string answer_of(const SearchResult& result) {
   if (report.run && report.run->ends) {
     json.member("run_time_s", report.run->time.value());
     json.member("run_rent_usd", report.run->rent.value());
-    if (billed_network_price(result.questions.front()) > DollarsPerHour{})
-      json.member("run_network_usd", report.run->network.value());
+    if (bills_network) json.member("run_network_usd", report.run->network.value());
     if (owned) json.member("run_owned_cost_usd", owned->run.value());
   }
   json.end_object();

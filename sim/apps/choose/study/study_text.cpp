@@ -31,13 +31,14 @@ bool has_runs(const std::vector<StudyAnswer>& answers) {
   return found;
 }
 
-bool has_owned_clusters(const std::vector<StudyAnswer>& answers) {
-  return std::ranges::any_of(answers, [](const StudyAnswer& answer) {
-    return parse_json(answer.answer.value_or("{}"), "answer")
-        .root()
-        .member("owned_cost_per_trillion_tokens_usd")
-        .has_value();
+bool any_answer_has(const std::vector<StudyAnswer>& answers, const char* key) {
+  return std::ranges::any_of(answers, [&](const StudyAnswer& answer) {
+    return parse_json(answer.answer.value_or("{}"), "answer").root().member(key).has_value();
   });
+}
+
+bool has_owned_clusters(const std::vector<StudyAnswer>& answers) {
+  return any_answer_has(answers, "owned_cost_per_trillion_tokens_usd");
 }
 
 /// Returns what the results count, such as "tokens" or "images".
@@ -54,8 +55,10 @@ std::string cost_of_answer(const JsonValue& root, bool of_run) {
   if (const auto owned =
           root.member(of_run ? "run_owned_cost_usd" : "owned_cost_per_trillion_tokens_usd"))
     return to_text(Dollars(*owned->as_number())) + " owned";
-  const double rent =
-      *root.member(of_run ? "run_rent_usd" : "rent_per_trillion_tokens_usd")->as_number();
+  double rent = *root.member(of_run ? "run_rent_usd" : "rent_per_trillion_tokens_usd")->as_number();
+  if (const auto network =
+          root.member(of_run ? "run_network_usd" : "network_per_trillion_tokens_usd"))
+    rent += *network->as_number();
   return rent > 0 ? to_text(Dollars(rent)) : "no price";
 }
 
@@ -107,6 +110,8 @@ std::string study_csv(const Study& study, const std::vector<StudyAnswer>& answer
     keys.insert(keys.end() - 2, "owned_cost_per_trillion_tokens_usd");
     if (has_runs(answers)) keys.insert(keys.end() - 2, "run_owned_cost_usd");
   }
+  for (const char* const key : {"network_per_trillion_tokens_usd", "run_network_usd"})
+    if (any_answer_has(answers, key)) keys.push_back(key);
   std::vector<std::string> cells;
   for (const std::string& change : study.changes(0))
     cells.push_back(change.substr(0, change.find('=')));
@@ -120,8 +125,9 @@ std::string study_csv(const Study& study, const std::vector<StudyAnswer>& answer
     for (const char* const key : keys) {
       const std::optional<JsonValue> value = root.member(key);
       cells.push_back(value ? value->as_string().value_or(value->excerpt()) : "");
+      if (!answer.answer && key == std::string_view("refused"))
+        cells.back() = outcome(answer, false).front();
     }
-    if (!answer.answer) cells.back() = outcome(answer, false).front();
     text += csv_line(cells);
   }
   return text;
