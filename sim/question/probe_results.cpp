@@ -114,7 +114,7 @@ std::optional<std::vector<std::string>> measured_profiles(const std::string& fol
     return std::nullopt;
   }
   std::set<std::string> failures;
-  for (const std::filesystem::path file : std::filesystem::directory_iterator(folder))
+  for (const std::filesystem::path& file : std::filesystem::directory_iterator(folder))
     if (file.extension() == kFailureExtension && is_beside_probes(file)) failures.insert(file);
   for (const std::string& file : failures)
     notes.warn("failed_benchmark",
