@@ -73,6 +73,7 @@ struct Offer {
   std::int64_t max_gpus = 0;    ///< the number of GPUs available; 0 means unlimited
   bool has_fixed_size = false;  ///< If true, `max_gpus` GPUs are billed even if the run uses fewer.
   std::int64_t rented_in = 1;   ///< GPUs are billed in multiples of this.
+  bool states_rented_in = false;  ///< If not, a `rented_in` of 1 yields to the cluster's default.
   /// The provider's description of the network, such as "8x400G InfiniBand". May be empty.
   std::string network;
   double interruptions_per_node_day = 0;  ///< preemptions per day for each 8-GPU node

@@ -100,6 +100,7 @@ void read_size(Fields& fields, Offer& offer) {
   offer.max_gpus = fields.integer("gpus", {.min = 1, .max = 10'000'000}, offer.max_gpus);
   offer.has_fixed_size = fields.has("gpus");
   offer.rented_in = fields.integer("rented_in", {.min = 1, .max = 10'000'000}, 1);
+  offer.states_rented_in = fields.has("rented_in");
   if (offer.has_fixed_size && fields.has("max_gpus"))
     fields.reject("gpus", ": is a fixed size, and max_gpus a limit; remove one of them");
 }
@@ -207,7 +208,7 @@ std::string rental_terms_json(const Offer& offer) {
   add_quantity("egress_price", offer.data_prices.egress_gb.value(), " USD/GB");
   if (offer.max_hours > 0) json.member("max_hours", offer.max_hours);
   if (offer.max_gpus > 0) json.member(offer.has_fixed_size ? "gpus" : "max_gpus", offer.max_gpus);
-  if (offer.rented_in > 1) json.member("rented_in", offer.rented_in);
+  if (offer.rented_in > 1 || offer.states_rented_in) json.member("rented_in", offer.rented_in);
   json.end_object();
   std::string text = json.text();
   text.pop_back();  // Remove the line break that JsonWriter appends.

@@ -241,6 +241,16 @@ TEST(CompareOffers, TheLeastTimeBilledFollowsTheGpusThatAreBilled) {
   EXPECT_EQ(as_rented({}, offer, {}, 64).min_rental, Seconds(kDay));
 }
 
+TEST(CompareOffers, AStatedMultipleOfOneBillsNoIdleGpus) {
+  const auto unit = [](const std::string& sheet) {
+    const OfferComparison comparison = compare_quotes(sheet);
+    const ClusterAnswer& answer = comparison.answers[comparison.plans.at(0).answer];
+    return billing_unit(comparison.offers[0], answer.scenario->topology, 12);
+  };
+  EXPECT_EQ(unit("gpu,price,max_gpus\nH100,2,16"), 8);
+  EXPECT_EQ(unit("gpu,price,max_gpus,rented_in\nH100,2,16,1"), 1);
+}
+
 TEST(CompareOffers, TheTermsOfAnOfferReachEveryFigure) {
   OfferComparison comparison = compare_quotes("gpu,price,gpus\nH100,2,4");
   const PricedPlan hourly = comparison.plans.at(0);

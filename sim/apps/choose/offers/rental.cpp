@@ -45,7 +45,7 @@ RunSettings as_rented(RunSettings run, const Offer& offer, const WorkloadFacts& 
 }
 
 std::int64_t billing_unit(const Offer& offer, const Topology& topology, std::int64_t gpus) {
-  if (offer.ownership || offer.rented_in > 1) return offer.rented_in;
+  if (offer.ownership || offer.rented_in > 1 || offer.states_rented_in) return offer.rented_in;
   const std::int64_t node = topology.node.installed_gpus();
   const bool has_equal_nodes = topology.node_groups.empty() && topology.ranks_per_gpu == 1;
   std::int64_t unit = topology.price_facts.rented_in;
