@@ -428,6 +428,8 @@ TEST(PriceLists, UnusedWordsAndDroppedPricesAreNamed) {
            {"GPU,Price,Region\nH100,2,Frankfurt (EUR)", "\"Frankfurt (EUR)\""},
            {"GPU,$/GPU/month,Term\nH100,1460,No commitment", "such as \"on demand\""},
            {"GPU,$/GPU/hr\n4x DGX H100,2", "is taken as 4 GPUs"},
+           {"GPU,$/GPU/hr\n4 nodes of 8x H100,2", "without the count \"4\""},
+           {"GPU,$/GPU/hr\n2 x 8x H100,2", "without the count \"8x\""},
            {"GPU,$/GPU/hr,Nodes\n4x H100,2,8", "predicted as nodes of 8"},
            {"GPU,Price\nH100,$12 per 4-GPU node", "only one of the instances"},
            {"GPU,Price,Term\nH100,2,1 year partial upfront", "partial prepayment"},

@@ -196,6 +196,8 @@ DescribedGpu read_gpu_name(const std::string& text, const GpuCatalog& catalog) {
     }
     if (!describes_host(words, i, name) && read_word(words[i], name, catalog)) continue;
     name.has_unknown_words = true;
+    if (name.model.empty() && is_digits(words[i].substr(0, words[i].find('x'))))
+      name.unread_count = words[i];
     name.is_other_product |=
         is_listed(words[i], kOtherProductWords) || (words[i] == "ada" && name.model == "a6000");
   }

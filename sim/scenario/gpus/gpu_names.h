@@ -20,7 +20,8 @@ struct DescribedGpu {
   /// different models. Such a name matches no device.
   bool is_other_product = false;
   bool has_unknown_words = false;
-  GpuCatalog variants = {};  ///< the devices that have `model` as an alias
+  std::string unread_count = {};  ///< a number before the model, such as 4 in "4 nodes of 8x H100"
+  GpuCatalog variants = {};       ///< the devices that have `model` as an alias
 };
 
 /// Parses the name of a GPU. The known models are the aliases in `catalog`.

@@ -272,6 +272,9 @@ QuotedGpu gpu_of_row(const QuoteRow& row, const Library& library) {
     gpu.list_price = topology->price_per_gpu_hour.value();
     gpu.is_machine |= !topology_of_instance(text).empty();
     if (!is_cluster && name.has_unknown_words) gpu.reading = topology->device.name;
+    if (!is_cluster && !name.unread_count.empty())
+      gpu.reading += ", without the count \"" + name.unread_count +
+                     "\"; state the size in the columns \"Nodes\" and \"GPUs per node\"";
     if (gpu.count > 0 && gpu.count != gpu.node_gpus && name.is_machine &&
         has_word(quote_words(text), "dgx nvl"))
       gpu.reading = counted(gpu.count, "GPU") + "; to count machines, add a column \"Nodes\"";
