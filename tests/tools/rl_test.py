@@ -202,6 +202,16 @@ class Rl(unittest.TestCase):
         self.imported(megatron)
         self.assertIn("rl.padded is", self.stepcast("export verl run.json --set rl.padded=true -o -").stdout)
 
+    def test_engine_workers_are_recognized_without_their_switch(self) -> None:
+        pool = SCRIPT.replace("verl.trainer", "verl.experimental.one_step_off_policy")
+        scenario = self.imported(pool + "actor_rollout_ref.model.use_remove_padding=False "
+                                        "actor_rollout_ref.actor.fsdp_config.{strategy=fsdp2,offload_policy=True}")
+        self.assertEqual((scenario["rl"].get("padded"), scenario["plan"].get("offload")), (None, "weights"))
+        old = printed_configuration().replace("'use_remove_padding': True", "'use_remove_padding': False")
+        new = old.replace("'n': 8", "'checkpoint_engine': {'backend': 'naive'}, 'n': 8")
+        self.assertTrue(self.imported(old)["rl"]["padded"])
+        self.assertNotIn("padded", self.imported(new)["rl"])
+
     def test_the_loss_and_frozen_weights_have_the_dtypes_of_verl(self) -> None:
         training = self.imported(SUPERVISED)["training"]
         self.assertEqual((training["loss"], training["adapters"]["upcast_frozen"]), ("plain", True))

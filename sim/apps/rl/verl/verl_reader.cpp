@@ -244,7 +244,7 @@ void VerlReader::read_fsdp(const VerlTrainerKeys& keys, std::string_view ulysses
   replicas.offload_activations = config_.on("model.enable_activation_offload");
   // Only FSDP2 has an offload policy, and verl's default strategy is FSDP1.
   if ((config_.on(keys.fsdp + "offload_policy") &&
-       config_.word(config_.first_of("actor.strategy engine.strategy engine")) == "fsdp2") ||
+       config_.word(config_.first_of(keys.strategy)) == "fsdp2") ||
       (config_.on("model.fsdp_config.cpu_offload") &&
        config_.on("model.fsdp_config.offload_params")))
     replicas.offload = Offload::kWeights;

@@ -16,6 +16,7 @@ namespace stepcast {
 /// "actor.fsdp_config.".
 struct VerlTrainerKeys {
   std::string fsdp, megatron, optimizer;
+  std::string strategy;  ///< space-separated keys, of which the first that is set selects FSDP2
 };
 
 class VerlReader {

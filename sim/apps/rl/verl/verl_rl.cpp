@@ -210,17 +210,28 @@ class VerlRlReader : VerlReader {
     return options_.num_gpus > 0 ? gpus : gpus + rl_.pool_gpus;
   }
 
+  /// Returns whether the run uses the engine workers. The one-step-off trainer of verl 0.7.1 has no
+  /// others, and neither has verl 0.8, whose logs have a checkpoint engine but lack the switch.
+  bool uses_engine_workers(const std::string& legacy_workers) {
+    if (!legacy_workers.empty()) return legacy_workers == "disable";
+    return has_word("verl.experimental.one_step_off") ||
+           (settings_.is_log() && config_.peek("rollout.checkpoint_engine.backend") != nullptr);
+  }
+
   void read_trainer(std::int64_t gpus) {
-    const VerlTrainerKeys keys{"actor.fsdp_config.", "actor.megatron.", "actor.optim."};
+    VerlTrainerKeys keys{"actor.fsdp_config.", "actor.megatron.", "actor.optim.", "actor.strategy"};
     const bool is_megatron = has_word("megatron") || config_.word("actor.strategy") == "megatron" ||
                              config_.word("model_engine") == "megatron";
     const std::string legacy_workers = config_.word("trainer.use_legacy_worker_impl");
+    const bool has_engine_workers = uses_engine_workers(legacy_workers);
+    if (has_engine_workers && config_.word(keys.fsdp + "strategy") == "fsdp2")
+      keys.strategy = keys.fsdp + "strategy";
     // The legacy FSDP worker ignores the Ulysses size in fsdp_config.
     std::string ulysses_keys = "actor.ulysses_sequence_parallel_size";
     if (!is_listed(legacy_workers, "auto enable"))
       ulysses_keys += " actor.fsdp_config.ulysses_sequence_parallel_size";
     is_megatron ? read_megatron(keys, gpus) : read_fsdp(keys, ulysses_keys, gpus);
-    read_padding(legacy_workers == "disable");
+    read_padding(has_engine_workers);
     const std::string& own = is_megatron ? keys.megatron : keys.fsdp;
     const bool weights = config_.on(own + "param_offload"),
                optimizer = config_.on(own + "optimizer_offload");

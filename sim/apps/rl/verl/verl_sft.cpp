@@ -26,7 +26,8 @@ class VerlSftReader : VerlReader {
     const std::int64_t gpus = config_.has("nproc_per_node")
                                   ? gpus_of("nnodes", "nproc_per_node", 1)
                                   : gpus_of("trainer.nnodes", "trainer.n_gpus_per_node", 1);
-    const VerlTrainerKeys keys{has_engine ? "engine." : "model.fsdp_config.", "engine.", "optim."};
+    const VerlTrainerKeys keys{has_engine ? "engine." : "model.fsdp_config.", "engine.", "optim.",
+                               "engine.strategy engine"};
     if (engine == "megatron")
       read_megatron(keys, gpus);
     else
