@@ -528,6 +528,13 @@ class Rl(unittest.TestCase):
         self.stepcast("export verl best.json --set rl.padded=true --set plan.cp=2 --set plan.cp_exchange=ulysses -o -",
                       6)
 
+    def exported_pool(self, options: str, exit_code: int = 0) -> "subprocess.CompletedProcess[str]":
+        return self.stepcast(f"export verl {QUESTION} --topology h100 --gpus 8 --generation-gpus 4 {options} -o -",
+                             exit_code)
+
+    def test_an_export_with_a_pool_starts_in_any_folder(self) -> None:
+        self.assertIn("hydra.searchpath='[pkg://verl.trainer.config]'", self.exported_pool("").stdout)
+
     def test_an_export_of_megatron_lora_selects_megatron_bridge(self) -> None:
         # verl's get_peft_cls() asserts that the bridge is Megatron-Bridge.
         verl = self.exported("ppo_megatron_trainer", "--stack megatron-core",

@@ -67,7 +67,7 @@ class VerlOverrides {
     add_microbatches();
     add_engine();
     add_gpus("trainer.", scenario.trainer.num_gpus);
-    if (rl_.pool_gpus > 0) add_gpus("rollout.", rl_.pool_gpus);
+    if (rl_.pool_gpus > 0) add_pool();
     if (const std::int64_t steps = exported_rl_steps(scenario, options); steps > 0) {
       add("trainer.total_training_steps", std::to_string(steps));
       // verl also stops after total_epochs, which a small data set would reach first.
@@ -294,7 +294,13 @@ class VerlOverrides {
     // context length.
     worker("rollout.max_model_len", rl_.longest_sequence());
     if (rl_.engine.fp8) add("++actor_rollout_ref.rollout.quantization", "fp8");
-    if (rl_.pool_gpus > 0) worker_switch("hybrid_engine", false);
+  }
+
+  void add_pool() {
+    worker_switch("hybrid_engine", false);
+    add_gpus("rollout.", rl_.pool_gpus);
+    // The trainer's own search path exists only in the root of verl's checkout.
+    add("hydra.searchpath", "'[pkg://verl.trainer.config]'");
   }
 
   void add_gpus(const std::string& prefix, std::int64_t gpus) {
