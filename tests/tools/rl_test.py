@@ -535,6 +535,12 @@ class Rl(unittest.TestCase):
     def test_an_export_with_a_pool_starts_in_any_folder(self) -> None:
         self.assertIn("hydra.searchpath='[pkg://verl.trainer.config]'", self.exported_pool("").stdout)
 
+    def test_an_export_with_a_pool_has_the_keys_of_the_engine_workers(self) -> None:
+        self.assertIn("model.use_remove_padding=True", self.exported_pool("--stack megatron-core").stdout)
+        script = self.exported_pool("--set rl.padded=true").stdout
+        for words in "actor.fsdp_config.strategy=fsdp2", "ref.fsdp_config.strategy=fsdp2", "rl.padded is":
+            self.assertIn(words, script)
+
     def test_an_export_of_megatron_lora_selects_megatron_bridge(self) -> None:
         # verl's get_peft_cls() asserts that the bridge is Megatron-Bridge.
         verl = self.exported("ppo_megatron_trainer", "--stack megatron-core",

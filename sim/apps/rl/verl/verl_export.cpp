@@ -154,7 +154,9 @@ class VerlOverrides {
             "plan.recompute", "writes only none and full");
     require(!rl_.padded || plan_.cp == 1, "rl.padded",
             "has context parallelism only without padding; set rl.padded=false or plan.cp=1");
-    worker_switch(is_megatron() ? "actor.megatron.use_remove_padding" : "model.use_remove_padding",
+    // Only the legacy Megatron worker has its own key. A separate pool uses the engine workers.
+    const bool has_own_key = is_megatron() && rl_.pool_gpus == 0;
+    worker_switch(has_own_key ? "actor.megatron.use_remove_padding" : "model.use_remove_padding",
                   !rl_.padded);
     worker_switch("model.use_fused_kernels", is_chunked(training.loss));
     if (!training.adapters) return;
@@ -178,6 +180,10 @@ class VerlOverrides {
     require(plan_.cp == 1 || plan_.cp_exchange == ContextExchange::kUlysses, "plan.cp_exchange",
             "has only ulysses with FSDP");
     worker("actor.strategy", "fsdp2");
+    // The engine workers of a separate pool ignore actor.strategy.
+    if (rl_.pool_gpus > 0)
+      for (const std::string role : {"actor", "ref"})
+        worker(role + ".fsdp_config.strategy", "fsdp2");
     worker("actor.ulysses_sequence_parallel_size", plan_.cp);
     worker_switch("model.enable_gradient_checkpointing", plan_.recompute == Recompute::kFull);
     if (plan_.replicas.offload_activations) worker_switch("model.enable_activation_offload", true);
