@@ -541,6 +541,10 @@ class Rl(unittest.TestCase):
         for words in "actor.fsdp_config.strategy=fsdp2", "ref.fsdp_config.strategy=fsdp2", "rl.padded is":
             self.assertIn(words, script)
 
+    def test_a_pool_that_verl_cannot_run_is_not_exported(self) -> None:
+        self.assertIn("frozen weights", self.exported_pool("--lora 8", 6).stderr)
+        self.assertIn("token budget", self.exported_pool("--set rl.log_prob_micro_batch_size=4", 6).stderr)
+
     def test_an_export_of_megatron_lora_selects_megatron_bridge(self) -> None:
         # verl's get_peft_cls() asserts that the bridge is Megatron-Bridge.
         verl = self.exported("ppo_megatron_trainer", "--stack megatron-core",

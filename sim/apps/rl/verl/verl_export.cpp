@@ -163,6 +163,8 @@ class VerlOverrides {
     require(training.adapters->targets == std::vector<std::string>{"all_linear"} &&
                 training.adapters->base_weights == BaseWeights::kUnquantized,
             "training.adapters", "writes only LoRA of all linear modules");
+    require(rl_.pool_gpus == 0, "training.adapters",
+            "has no LoRA with a separate pool, to which verl 0.7.1 sends only the frozen weights");
     worker(is_megatron() ? "model.lora.rank" : "model.lora_rank", training.adapters->rank);
     // verl has LoRA for Megatron-Core only through Megatron-Bridge, which is not its default.
     if (is_megatron()) worker_switch("actor.megatron.vanilla_mbridge", false);
@@ -280,6 +282,9 @@ class VerlOverrides {
     const std::int64_t budget = rl_.log_prob_token_budget > 0 ? rl_.log_prob_token_budget
                                 : sequences > 0               ? 0
                                                               : rl_.token_budget;
+    require(rl_.pool_gpus == 0 || (budget > 0) == (rl_.token_budget > 0),
+            budget > 0 ? "rl.log_prob_token_budget" : "rl.log_prob_micro_batch_size",
+            "has a separate pool only if both passes or neither have a token budget; remove it");
     for (const std::string prefix : {"rollout.log_prob_", "ref.log_prob_"}) {
       worker_switch(prefix + "use_dynamic_bsz", budget > 0);
       if (budget > 0) worker(prefix + "max_token_len_per_gpu", divided_up(budget, plan_.cp));
