@@ -545,6 +545,9 @@ class Rl(unittest.TestCase):
         self.assertIn("frozen weights", self.exported_pool("--lora 8", 6).stderr)
         self.assertIn("token budget", self.exported_pool("--set rl.log_prob_micro_batch_size=4", 6).stderr)
 
+    def test_an_export_asks_for_the_folder_of_its_checkpoints(self) -> None:
+        self.assertIn("#   trainer.default_local_dir=", self.exported_pool("").stdout)
+
     def test_an_export_of_megatron_lora_selects_megatron_bridge(self) -> None:
         # verl's get_peft_cls() asserts that the bridge is Megatron-Bridge.
         verl = self.exported("ppo_megatron_trainer", "--stack megatron-core",

@@ -430,7 +430,9 @@ std::string verl_script(const RlScenario& scenario, const LaunchOptions& options
                                   : "") +
          "#   VAL_FILES    the prompts for validation\n"
          "#   the reward function, the learning rate and the KL term's form, as further "
-         "arguments\n" +
+         "arguments\n"
+         "#   trainer.default_local_dir=FOLDER, or the job resumes any run that started in this "
+         "folder\n" +
          conditions + unexpressed_fields(scenario, command) + "set -euo pipefail\n" +
          (slurm ? ray_under_slurm(billed_scenario(scenario)) : "") + command;
 }
