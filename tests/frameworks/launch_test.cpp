@@ -187,6 +187,9 @@ TEST(Launch, MegatronKeepsTheRotarySettingsOfTheConfiguration) {
                 "seq_aux_loss --moe-aux-loss-coeff 0.0001 "});
   expect_parts(script("deepseek-v3", R"({"routed_scaling_factor": 2.5})"),
                {"--moe-router-topk-scaling-factor 2.5 "}, {"- --moe-router-topk-scaling-factor"});
+  expect_parts(script("qwen3-30b-a3b", R"({"norm_topk_prob": false})"),
+               {"--moe-router-pre-softmax "});
+  expect_parts(script("qwen3-30b-a3b", R"({"norm_topk_prob": true})"), {}, {"pre-softmax"});
   // Megatron-LM has YaRN's flags only for latent attention.
   expect_parts(script("llama3-8b", yarn), {"- The model's yarn scaling of RoPE by a factor of 40"},
                {"--rope-type"});
