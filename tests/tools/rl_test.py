@@ -556,7 +556,8 @@ class Rl(unittest.TestCase):
 
     def test_an_export_follows_the_rules_of_megatron(self) -> None:
         self.stepcast("search --rl --model gpt-oss-20b --stack megatron-core --topology h100 --gpus 16 -o best.json")
-        self.stepcast("export verl best.json --set stack.launch=captured -o -")
+        script = self.stepcast("export verl best.json --set stack.launch=captured -o -").stdout
+        self.assertIn("attention_backend=auto", script)
         for exchange in "ring", "ulysses":
             plan = json.dumps({"dp": 8, "cp": 2, "cp_exchange": exchange, "ep": 8, "zero_stage": 1})
             self.assertIn("attention sinks", self.stepcast(f"export verl best.json --set 'plan={plan}' -o -", 6).stderr)

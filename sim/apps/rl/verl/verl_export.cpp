@@ -224,6 +224,8 @@ class VerlOverrides {
     if (plan_.experts.dispatcher == ExpertPlan::Dispatcher::kByNode)
       for (const char* const setting : {"moe_token_dispatcher_type=flex", "moe_enable_deepep=True"})
         transformer(setting);
+    // verl selects FlashAttention, for which Transformer Engine has no attention sinks.
+    if (scenario_.trainer.model.attention_sinks) transformer("attention_backend=auto");
     add_stages();
     check_megatron_core();
   }
