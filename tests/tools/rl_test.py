@@ -562,6 +562,10 @@ class Rl(unittest.TestCase):
             plan = json.dumps({"dp": 8, "cp": 2, "cp_exchange": exchange, "ep": 8, "zero_stage": 1})
             self.assertIn("attention sinks", self.stepcast(f"export verl best.json --set 'plan={plan}' -o -", 6).stderr)
 
+    def test_an_export_of_gated_deltanet_names_its_megatron_release(self) -> None:
+        line = "export verl --rl --model qwen3.5-35b-a3b --stack megatron-core --topology h100 --gpus 32 --ep 8 -o -"
+        self.assertIn("Megatron-Core 0.18", self.stepcast(line).stdout)
+
     def test_an_exported_choice_imports_as_itself(self) -> None:
         for stack in "transformers", "megatron-core":
             found = self.answer(f"search {QUESTION} --stack {stack} --topology h100 --gpus 4 -o best.json")

@@ -419,6 +419,10 @@ std::string verl_script(const RlScenario& scenario, const LaunchOptions& options
   std::string conditions;
   for (const std::string& line : assumed_conditions(scenario.trainer))
     conditions += "# " + line + "\n";
+  if (scenario.trainer.software.framework == Framework::kMegatron &&
+      scenario.trainer.model.delta_rule.is_used() && !scenario.rl.padded)
+    conditions +=
+        "# Gated DeltaNet needs Megatron-Core 0.18 for packed sequences; the container has 0.16.\n";
   return "#!/bin/bash\n" + (slurm ? verl_sbatch_heading(scenario, options) : "") +
          "# Runs an RL job in verl 0.7.1, on the head node of a Ray cluster. It resumes from its "
          "last checkpoint.\n"
