@@ -114,7 +114,8 @@ void add_read_run(RunScenario run, const MeasurementContext& context, UserMeasur
   if (run.has_other_settings) return;
   // A run that only ran out of memory, for example, has nothing to teach, and its verdict says all.
   const Observation lesson = observation_of("", run.scenario, report);
-  if (is_used && lesson.time_ratio == 0 && lesson.memory_ratio == 0) return;
+  const bool has_peak = lesson.memory_ratio > 0 && !run.scenario.published.out_of_memory;
+  if (is_used && lesson.time_ratio == 0 && !has_peak) return;
   add_plausible_run(run, report, context, runs);
 }
 

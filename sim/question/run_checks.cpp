@@ -185,14 +185,15 @@ std::string surprise_text(const Observation& observation) {
 void drop_partial_memory(const RunScenario& run, Observation& observation, Notes& notes) {
   const Published& measured = run.scenario.published;
   const bool is_first_step = measured.partial_memory == PartialMemory::kFirstStep;
-  if (observation.memory_ratio == 0 || !measured.memory_is_partial()) return;
+  if (observation.memory_ratio == 0 || !(measured.memory_is_partial() || measured.out_of_memory))
+    return;
   observation.memory_ratio = 0;
-  notes.leave_out(
-      "partial_peak_memory",
-      "the peak memory of " + run.file + ": " +
-          (is_first_step ? "it is that of the first step, which runs without the optimizer's state"
-                         : "the longest samples decide it; import the run with --lengths"),
-      {{"file", run.file}});
+  const char* reason = "the longest samples decide it; import the run with --lengths";
+  if (measured.out_of_memory) reason = "the run needed more, since it ran out of memory";
+  if (is_first_step)
+    reason = "it is that of the first step, which runs without the optimizer's state";
+  notes.leave_out("partial_peak_memory", "the peak memory of " + run.file + ": " + reason,
+                  {{"file", run.file}});
 }
 
 void drop_repeated_and_outlying_runs(std::vector<CheckedRun>& runs, Notes& notes) {

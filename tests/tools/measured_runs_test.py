@@ -152,6 +152,13 @@ class Checks(Case):
         self.write_timed("run.json", 0.6)
         self.assertEqual(self.learned("run.json " * 4)["relative_sigma"], self.learned("run.json")["relative_sigma"])
 
+    def test_the_peak_of_a_run_that_ran_out_of_memory_corrects_nothing(self) -> None:
+        self.write("run.json", RUN)
+        self.write("run.log", titan_log(0.6) + "torch.OutOfMemoryError: CUDA out of memory.\n")
+        answer = self.learned("run.log")
+        self.assertEqual(answer["reserved_memory_high_bytes"], self.learned("")["reserved_memory_high_bytes"])
+        self.assertIn("the run needed more", " ".join(answer["warnings"]))
+
     def test_the_duplicate_with_a_peak_memory_counts(self) -> None:
         self.write_timed("a.json", 1)
         run = json.loads((self.folder / "a.json").read_text())
