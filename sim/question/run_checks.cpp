@@ -101,7 +101,7 @@ void drop_repeated_runs(std::vector<CheckedRun>& runs, Notes& notes) {
   std::vector<CheckedRun> kept;
   for (CheckedRun& run : runs) {
     // Ignore memory when comparing runs that have a step time, because a duplicate of a run may
-    // lack the memory measurement.
+    // lack the memory measurement, or have that of another rank. The largest peak counts.
     Observation figures = run.observation;
     figures.name.clear();
     figures.inputs.clear();
@@ -112,10 +112,9 @@ void drop_repeated_runs(std::vector<CheckedRun>& runs, Notes& notes) {
       continue;
     }
     CheckedRun& same = kept[first->second];
-    if (same.observation.memory_ratio == 0 && run.observation.memory_ratio > 0)
-      std::swap(same, run);
+    if (run.observation.memory_ratio > same.observation.memory_ratio) std::swap(same, run);
     notes.leave_out("repeated_run",
-                    run.file + ": has the same job and figures as " + same.file +
+                    run.file + ": repeats the run of " + same.file +
                         ", so it does not correct the prediction again",
                     {{"file", run.file}, {"same_as", same.file}});
   }

@@ -159,6 +159,19 @@ class Checks(Case):
         self.assertEqual(answer["reserved_memory_high_bytes"], self.learned("")["reserved_memory_high_bytes"])
         self.assertIn("the run needed more", " ".join(answer["warnings"]))
 
+    def test_a_repeated_step_time_does_not_hide_a_larger_peak(self) -> None:
+        for name, peak in ("small", "40 GiB"), ("large", "60 GiB"):
+            self.write(f"{name}.json", {**RUN, "measured": {"step_time": "0.6 s", "peak_memory": peak,
+                                                            "memory_kind": "reserved"}})
+        self.write_timed("timed.json", 0.6)
+        self.assertEqual(self.names("small.json large.json"), ["large"])
+        self.stepcast("predict target.json --measured timed.json -o saved.json")
+        once, later = self.learned("large.json"), self.learned("large.json", "saved.json")
+        for key in "reserved_memory_bytes", "expected_step_time_s":
+            self.assertAlmostEqual(later[key] / once[key], 1, places=4)
+        self.stepcast("predict saved.json --measured large.json -o again.json")
+        self.assertEqual(self.names("large.json", "again.json"), ["timed", "large"])
+
     def test_the_duplicate_with_a_peak_memory_counts(self) -> None:
         self.write_timed("a.json", 1)
         run = json.loads((self.folder / "a.json").read_text())
