@@ -302,7 +302,10 @@ void UserMeasurements::add_run_stated_by(const ScenarioSource& source,
     // Published figures teach only if the overrides leave their run as it is.
     const Changes changes = changes_to_save(source.scenario, context.library, source.changes);
     Scenario scenario = ScenarioSource{source.scenario, changes}.load(context.library);
-    if (scenario.published.step_time == Seconds(0)) return;
+    const Published& figures = scenario.published;
+    const bool has_peak =
+        !figures.out_of_memory && std::max(figures.peak_memory, figures.reserved_memory) > Bytes(0);
+    if (figures.step_time == Seconds(0) && !has_peak) return;
     const RunScenario run{.file = file, .scenario = std::move(scenario), .source = source};
     add_plausible_run(run, simulation_of(run, context), context, stated);
   } catch (const Error&) {

@@ -49,8 +49,8 @@ struct UserMeasurements {
   std::vector<Observation> runs;  ///< the measured runs, each simulated with `profiles`
   MeasuredRuns judged;  ///< all runs that could be read, including those that correct nothing
 
-  /// If the scenario `source` includes a measured step time, adds that measurement to `runs` unless
-  /// it is already there. An implausible time is skipped with a warning.
+  /// If the scenario `source` includes a measured step time or peak memory, adds that run to `runs`
+  /// unless it is already there. An implausible run is skipped with a warning.
   void add_run_stated_by(const ScenarioSource& source, const MeasurementContext& context);
   /// If the job's scenario, which is called `name`, has `measured` figures, adds that run to
   /// `judged`.

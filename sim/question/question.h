@@ -56,8 +56,8 @@ struct Question {
   /// Whether a plan search may replace the framework's default plan (choose_default_plan()). This
   /// flag has an effect only if the user gives neither a scenario nor a plan setting.
   bool fits_plan = false;
-  /// If true, a measured step time in the user's scenario file corrects the prediction, as if the
-  /// file had been passed to --measured.
+  /// If true, a measured step time or peak memory in the user's scenario file corrects the
+  /// prediction, as if the file had been passed to --measured.
   bool learns_from_scenario = false;
   /// The values of --measured-as, which say which field of a log to read, and in which unit.
   std::vector<std::string> measured_as = {};

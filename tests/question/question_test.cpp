@@ -125,6 +125,15 @@ TEST(Question, FiguresOfAnotherRunDoNotCountForTheJob) {
   EXPECT_FALSE(source.measured->runs.back().is_superseded);
 }
 
+TEST(Question, ASearchLearnsFromAStatedPeakWithoutAStepTime) {
+  const Scenario job = resolved_job(
+      {.scenario = unclosed_job() +
+                   R"(, "measured": {"peak_memory": "20 GiB", "memory_kind": "allocated"}})",
+       .learns_from_scenario = true});
+  ASSERT_EQ(job.software.measured_runs.size(), 1U);
+  EXPECT_GT(job.software.measured_runs[0].memory_ratio, 1);
+}
+
 TEST(Question, AnRlJobWarnsOfUnmetRentalTerms) {
   const Library library{STEPCAST_SOURCE_DIR};
   const ScenarioSource job =
