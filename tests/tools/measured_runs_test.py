@@ -172,6 +172,10 @@ class Checks(Case):
         self.stepcast("predict saved.json --measured large.json -o again.json")
         self.assertEqual(self.names("large.json", "again.json"), ["timed", "large"])
 
+    def test_a_peak_of_unknown_kind_gets_a_warning(self) -> None:
+        for typed in "70GiB", "0.6s,70GiB":
+            self.assertIn("its kind is unknown", self.stepcast(f"memory target.json --measured {typed}").stderr)
+
     def test_the_duplicate_with_a_peak_memory_counts(self) -> None:
         self.write_timed("a.json", 1)
         run = json.loads((self.folder / "a.json").read_text())
