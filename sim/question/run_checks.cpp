@@ -28,6 +28,11 @@ std::string time_ratio_text(const Observation& observation) {
          " times as long as the simulated one";
 }
 
+std::string memory_ratio_text(const Observation& observation) {
+  return "the measured peak memory is " + number_text(observation.memory_ratio, 3) +
+         " times the simulated one";
+}
+
 /// Describes a step time that differs from its simulation by more than the factor `limit`.
 std::string beyond_limit_text(const Observation& observation, double limit) {
   return time_ratio_text(observation) + ", but may differ by at most a factor of " +
@@ -89,8 +94,7 @@ std::string implausible_memory(const RunScenario& run, const Report& report,
   if (!is_beyond(observation.memory_ratio,
                  run.import_command.empty() ? kWrongUnitFactor : kPlausibleFactor))
     return "";
-  return "the measured peak memory is " + number_text(observation.memory_ratio, 3) +
-         " times the simulated one; check " +
+  return memory_ratio_text(observation) + "; check " +
          (run.import_command.empty()
               ? "the unit"
               : "the result of `" + run.import_command + "`, and pass run.json");
@@ -176,9 +180,12 @@ std::string wrong_unit_text(Seconds measured, Seconds simulated, const Observati
 }
 
 std::string surprise_text(const Observation& observation) {
-  if (!is_beyond(observation.time_ratio, kPlausibleFactor)) return "";
-  return time_ratio_text(observation) + "; check that it ran on " + observation.regime.gpu +
-         " and that the scenario describes the run";
+  if (is_beyond(observation.time_ratio, kPlausibleFactor))
+    return time_ratio_text(observation) + "; check that it ran on " + observation.regime.gpu +
+           " and that the scenario describes the run";
+  if (!is_beyond(observation.memory_ratio, kPlausibleFactor)) return "";
+  return memory_ratio_text(observation) +
+         "; check that it is the peak of a whole step and that the scenario describes the run";
 }
 
 void drop_partial_memory(const RunScenario& run, Observation& observation, Notes& notes) {

@@ -28,8 +28,8 @@ std::string implausibility(const RunScenario& run, const Report& report,
 /// Returns a message if the measured step time seems to have a wrong unit, and otherwise "".
 std::string wrong_unit_text(Seconds measured, Seconds simulated, const Observation& observation);
 
-/// Returns a warning for an accepted run whose step time is more than a factor of 2 from the
-/// simulated time. Returns "" otherwise.
+/// Returns a warning for an accepted run whose step time or peak memory is more than a factor of 2
+/// from the simulated one. Returns "" otherwise.
 std::string surprise_text(const Observation& observation);
 
 /// Discards the memory measurement in `observation`, with a warning, if it is not comparable with

@@ -176,6 +176,11 @@ class Checks(Case):
         for typed in "70GiB", "0.6s,70GiB":
             self.assertIn("its kind is unknown", self.stepcast(f"memory target.json --measured {typed}").stderr)
 
+    def test_a_surprising_peak_gets_a_warning(self) -> None:
+        # This is memory_allocated() between two steps: the weights and the optimizer state.
+        self.write("run.json", {**RUN, "measured": {"peak_memory": "12 GiB", "memory_kind": "allocated"}})
+        self.assertIn("the peak of a whole step", " ".join(self.learned("run.json")["warnings"]))
+
     def test_the_duplicate_with_a_peak_memory_counts(self) -> None:
         self.write_timed("a.json", 1)
         run = json.loads((self.folder / "a.json").read_text())
