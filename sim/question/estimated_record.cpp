@@ -126,14 +126,22 @@ void scale_state(AllocationLog& log, double factor, bool includes_weights) {
 
 /// Returns whether each of `shards` ranks stores only its shard of the parameters, as under FSDP
 /// and ZeRO-3. The shard then takes at most 4 bytes for each of its elements, plus some padding.
+/// So do 16-bit weights that two ranks replicate, but ZeRO-1 and ZeRO-2 receive them in place.
 bool shards_parameters(const RankRecord& rank, std::int64_t shards) {
   constexpr double kMaxBytesPerElement = 5;
   std::int64_t tp = 1;
   for (const RecordedGroup& group : rank.groups)
     if (group.role == GroupRole::kTensor) tp = std::max(tp, std::ssize(group.ranks));
-  Bytes stored(0);
-  for (const std::uint32_t index : resident_allocations(rank.memory, BufferCategory::kParameters))
+  std::set<std::uint32_t> written;
+  for (const StepEntry& entry : rank.step)
+    if (const auto* const transfer = std::get_if<RecordedTransfer>(&entry))
+      written.insert(transfer->written.begin(), transfer->written.end());
+  Bytes stored(0), received(0);
+  for (const std::uint32_t index : resident_allocations(rank.memory, BufferCategory::kParameters)) {
     stored += rank.memory.allocations[index].size;
+    if (written.contains(index)) received += rank.memory.allocations[index].size;
+  }
+  if (2 * received.value() > stored.value()) return false;
   return static_cast<double>(stored.value()) * static_cast<double>(shards * tp) <=
          kMaxBytesPerElement * static_cast<double>(rank.header.parameters);
 }

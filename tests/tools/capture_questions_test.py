@@ -28,6 +28,17 @@ while True:
     model(torch.randn(4096, 4096, device="cuda")).sum().backward()
     optimizer.step()
 """
+ZERO = """import torch
+from torch.distributed.optim import ZeroRedundancyOptimizer
+torch.distributed.init_process_group("nccl")
+model = torch.nn.Sequential(*(torch.nn.Linear(8192, 8192, device="cuda", dtype=torch.bfloat16) for _ in range(16)))
+model = torch.nn.parallel.DistributedDataParallel(model)
+optimizer = ZeroRedundancyOptimizer(model.parameters(), torch.optim.AdamW)
+for batch in torch.utils.data.DataLoader(torch.zeros(4096, 8192), batch_size=512):
+    model(batch.cuda().bfloat16()).sum().backward()
+    optimizer.step()
+    optimizer.zero_grad()
+"""
 TINY = "--layers 1 --hidden-size 128 --vocab-size 512 --seq-len 128 --batch-size 2"
 
 
@@ -75,6 +86,15 @@ class Questions(InAFolder):
         row, = (each for each in saved["plans"] if each["label"] == row["label"])
         self.assertEqual((row["captured_gpus"], row["estimated"]), (row["num_gpus"], False))
         self.assertEqual(self.json("predict row.json")["step_time_s"], row["step_time_s"])
+
+    def test_an_estimate_does_not_shard_the_weights_of_zero_1(self) -> None:
+        (self.folder / "zero.py").write_text(ZERO)
+        self.capture("zero.py", 2).report
+        (self.folder / "quotes.csv").write_text("provider,gpu,price,gpus\na,H100 SXM,2,2\nb,RTX 4090,1,8\n")
+        question = "--samples 100M --deadline 30d --offers quotes.csv"
+        estimate, real = (self.search(question + more)[0]["plans"][1] for more in ("", " --exhaustive"))
+        self.assertEqual((estimate["estimated"], real["estimated"]), (True, False))
+        self.assertAlmostEqual(estimate["reserved_memory_bytes"] / real["reserved_memory_bytes"], 1, delta=0.1)
 
     def test_a_search_passes_over_a_count_that_the_script_rejects(self) -> None:
         (self.folder / "picky.py").write_text(PICKY)
