@@ -79,8 +79,11 @@ class RlDefaults : AssumedValues {
     while (prompts % minibatches != 0 || prompts * samples / minibatches % replicas != 0)
       --minibatches;
     assume("--minibatches", "rl.minibatches", minibatches);
-    const std::int64_t prompt = assume("--prompt-length", "rl.prompt_lengths.mean", 200);
-    constexpr std::int64_t kUsualResponse = 1000;
+    constexpr std::int64_t kUsualPrompt = 200, kUsualResponse = 1000;
+    const std::int64_t prompt_limit = number_set(given_, "rl.prompt_lengths.max", kUsualPrompt);
+    const std::int64_t prompt = assume(
+        "--prompt-length", "rl.prompt_lengths.mean",
+        prompt_limit >= kUsualPrompt ? kUsualPrompt : std::max<std::int64_t>(prompt_limit / 4, 1));
     const std::int64_t usual_limit = power_of_two(4 * kUsualResponse);
     const std::int64_t limit = number_set(given_, "rl.response_lengths.max", usual_limit);
     const std::int64_t response =

@@ -144,6 +144,14 @@ TEST(Question, AnRlJobWarnsOfUnmetRentalTerms) {
   EXPECT_EQ(std::ranges::count(report.coded_warnings, "rental_terms_not_met", &Note::code), 1);
 }
 
+TEST(Question, TheDefaultPromptIsWithinItsLimit) {
+  const Library library{STEPCAST_SOURCE_DIR};
+  const ScenarioSource job = resolve(
+      {.flags = {"model=qwen3-0.6b", "topology=h100", "rl.prompt_lengths.max=128"}}, library);
+  EXPECT_EQ(value_set(job.changes, "rl.prompt_lengths.mean"), "32");
+  EXPECT_NO_THROW(job.load_rl(library));
+}
+
 TEST(Question, RlDefaultsFollowTheFrameworkAndTheScenario) {
   const Library library{STEPCAST_SOURCE_DIR};
   const ScenarioSource saved =
