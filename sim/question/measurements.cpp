@@ -266,18 +266,6 @@ std::string run_name(const CheckedRun& run, const std::vector<CheckedRun>& runs)
   return name.empty() || std::ranges::count(runs, name, short_name) > 1 ? run.file : name;
 }
 
-/// Removes the figures from `run` that the `known` runs hold already, and returns whether any
-/// remain. If `run` repeats a known step time with a larger peak memory, only that peak remains.
-bool keep_new_figures(Observation& run, std::span<const Observation> known) {
-  // The same peak has a slightly different ratio if another release has simulated it.
-  constexpr double kLargerPeak = 1.01;
-  const auto is_same = [&](const Observation& other) { return is_same_measured_run(run, other); };
-  if (const auto same = std::ranges::find_if(known, is_same);
-      same != known.end() && run.memory_ratio > kLargerPeak * same->memory_ratio)
-    run.time_ratio = run.tokens_per_gpu_s = 0;
-  return std::ranges::none_of(known, is_same);
-}
-
 [[noreturn]] void reject_measured(std::span<const std::string> paths, const std::string& message) {
   std::string names;
   for (const std::string& path : paths) names += (names.empty() ? "" : ", ") + path;
@@ -356,6 +344,16 @@ void UserMeasurements::drop_runs_held_by(const ScenarioSource& source, const Lib
   const std::vector<Observation> held = load_stack(stack, library).software.measured_runs;
   for (Observation& run : std::exchange(runs, {}))
     if (keep_new_figures(run, held)) runs.push_back(std::move(run));
+}
+
+bool keep_new_figures(Observation& run, std::span<const Observation> known) {
+  // The same peak has a slightly different ratio if another release has simulated it.
+  constexpr double kLargerPeak = 1.01;
+  const auto is_same = [&](const Observation& other) { return is_same_measured_run(run, other); };
+  if (const auto same = std::ranges::find_if(known, is_same);
+      same != known.end() && run.memory_ratio > kLargerPeak * same->memory_ratio)
+    run.time_ratio = run.tokens_per_gpu_s = 0;
+  return std::ranges::none_of(known, is_same);
 }
 
 UserMeasurements read_user_measurements(std::span<const std::string> paths,

@@ -87,4 +87,8 @@ std::string topology_argument(const ScenarioSource& source, const Library& libra
 std::string part_argument(const ScenarioSource& source, const Library& library,
                           std::string_view key);
 
+/// Removes the figures from `run` that the `known` runs hold already, and returns whether any
+/// remain. If `run` repeats a known step time with a larger peak memory, only that peak remains.
+bool keep_new_figures(Observation& run, std::span<const Observation> known);
+
 }  // namespace stepcast

@@ -162,10 +162,8 @@ std::string shared_cluster_of(const std::vector<std::string>& files, const Libra
 
 /// Adds those of `runs` to `stored` that it lacks.
 void add_new_runs(const std::vector<Observation>& runs, std::vector<Observation>& stored) {
-  for (const Observation& run : runs) {
-    const auto is_same = [&](const Observation& held) { return is_same_measured_run(run, held); };
-    if (std::ranges::none_of(stored, is_same)) stored.push_back(run);
-  }
+  for (Observation run : runs)
+    if (keep_new_figures(run, stored)) stored.push_back(std::move(run));
 }
 
 int jobs_command(const JobsArguments& arguments) {
