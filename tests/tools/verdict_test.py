@@ -309,6 +309,12 @@ class ExitCodes(Case):
         for other in (f"{self.time}s,oom", "20GiB,oom", "empty"):
             self.stepcast(f"{check} {other}", 8)
 
+    def test_a_failure_is_saved_or_named(self) -> None:
+        save = "predict job.json --measured oom -o saved.json"
+        self.assertIn("measured.out_of_memory=true", self.stepcast(save).stderr)
+        self.assertNotIn("does not record", self.stepcast(f"{save} --set measured.out_of_memory=true").stderr)
+        self.assertIn("ran out of memory", self.stepcast("memory saved.json").stdout)
+
     def test_a_further_condition_does_not_weaken_a_check(self) -> None:
         self.write("loop.log", loop_log(30 * [self.time]))
         runs = f"--measured loop.log --measured {self.time}s,{self.blind['peak_memory_bytes']}B"

@@ -155,9 +155,15 @@ OutputArguments outputs_after_check(const OutputArguments& asked, int code) {
   return outputs;
 }
 
-void warn_if_memory_is_not_saved(std::span<const Assessment> runs) {
+void warn_if_memory_is_not_saved(std::span<const Assessment> runs, const Published& saved) {
   for (const Assessment& one : runs)
-    if (one.verdict.memory && one.verdict.memory_kind == MemoryKind::kUnstated)
+    if (one.verdict.out_of_memory && one.run->is_of_job && !saved.out_of_memory)
+      print_note(warning_note(
+          "failure_not_saved",
+          one.run->name + ": the saved scenario does not record that it ran out of memory, "
+                          "and may be predicted to fit; add --set measured.out_of_memory=true",
+          {{"file", one.run->name}}));
+    else if (one.verdict.memory && one.verdict.memory_kind == MemoryKind::kUnstated)
       print_note(warning_note("memory_of_unknown_kind",
                               one.run->name + ": its memory does not correct the saved scenario; "
                                               "name its kind, as in \"54GiB reserved\"",
@@ -277,7 +283,7 @@ int predict_step(const PredictArguments& arguments, const Workload& workload,
         step_document(arguments, scenario, report, shown, more, flags, source.has_searched_plan),
         source.notes));
   }
-  if (!outputs.output.empty()) warn_if_memory_is_not_saved(runs);
+  if (!outputs.output.empty()) warn_if_memory_is_not_saved(runs, scenario.published);
   outputs.save(job, launch);
   return code;
 }
