@@ -158,6 +158,7 @@ class Checks(Case):
         answer = self.learned("run.log")
         self.assertEqual(answer["reserved_memory_high_bytes"], self.learned("")["reserved_memory_high_bytes"])
         self.assertIn("the run needed more", " ".join(answer["warnings"]))
+        self.assertFalse({"peak_memory", "reserved_memory"} & set(self.imported("run.log")["measured"]))
 
     def test_a_repeated_step_time_does_not_hide_a_larger_peak(self) -> None:
         for name, peak in ("small", "40 GiB"), ("large", "60 GiB"):

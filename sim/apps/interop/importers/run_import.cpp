@@ -29,6 +29,7 @@
 #include "sim/apps/interop/importers/trainer_runs/output_folder.h"
 #include "sim/apps/interop/importers/trainer_runs/swift_folder.h"
 #include "sim/apps/interop/settings/settings.h"
+#include "sim/apps/interop/timings/log_ending.h"
 #include "sim/base/file_io.h"
 #include "sim/base/file_pieces.h"
 #include "sim/base/messages/problem_codes.h"
@@ -437,7 +438,14 @@ LogMeasurement logged_measurement(const RunInput& input, const FrameworkOptions&
     return {
         .notes = {source_note("figures_of_other_run",
                               "nothing: the options describe another run than the logged one")}};
-  if (problems.empty()) return measurement_of(log, scenario, input.readings);
+  if (problems.empty()) {
+    LogMeasurement logged = measurement_of(log, scenario, input.readings);
+    // A scenario with a step time cannot record the failure, so its peak would count as the need.
+    if (!logged.figures.out_of_memory &&
+        std::ranges::count(logged.notes, kLogEndsOutOfMemory, &Note::code) > 0)
+      logged.figures.peak_memory = logged.figures.reserved_memory = Bytes(0);
+    return logged;
+  }
   problems.back().message +=
       "; give the log of this run, or correct the configuration with --gpus, --seq-len, --model or "
       "--set";
