@@ -315,6 +315,10 @@ class ExitCodes(Case):
         self.assertNotIn("does not record", self.stepcast(f"{save} --set measured.out_of_memory=true").stderr)
         self.assertIn("ran out of memory", self.stepcast("memory saved.json").stdout)
 
+    def test_memory_says_that_a_job_which_should_not_fit_has_run(self) -> None:
+        small = f"memory job.json --set topology.device.memory_capacity={self.blind['peak_memory_bytes']}B"
+        self.assertIn("completed its steps", " ".join(self.stepcast(f"{small} --measured {self.time}s").stderr.split()))
+
     def test_a_further_condition_does_not_weaken_a_check(self) -> None:
         self.write("loop.log", loop_log(30 * [self.time]))
         runs = f"--measured loop.log --measured {self.time}s,{self.blind['peak_memory_bytes']}B"

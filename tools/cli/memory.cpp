@@ -66,6 +66,14 @@ int memory_command(const MemoryArguments& arguments, const Options& options) {
     const Activity activity("computing peak memory");
     report = predict_memory(scenario);
   }
+  if (const auto& measured = workload.source().measured; measured && report.fit == Fit::kDoesNotFit)
+    for (const MeasuredRun& run : measured->runs)
+      if (run.is_of_job && run.verdict().time && !run.scenario.published.out_of_memory)
+        print_note(warning_note("run_fits",
+                                run.name +
+                                    ": this run completed its steps, so it either had a setting "
+                                    "that saves memory, or fits with less to spare than predicted",
+                                {{"file", run.name}}));
   std::vector<std::string> search;
   if (report.fit == Fit::kDoesNotFit && !scenario.recorded && !unsearchable_field(scenario))
     search = plan_search_command(options, scenario.training.global_batch_size);
