@@ -452,6 +452,8 @@ TEST(PriceLists, UnusedWordsAndDroppedPricesAreNamed) {
 TEST(PriceLists, NegationsFactorsAndHeadingsEqualTheirPlainForms) {
   for (const auto& [cells, plain] : QuoteCases{
            {"Term\nH100,16,non-spot", "Term\nH100,16,on demand"},
+           {"Term,Billing\nH100,16,90 days,quarterly", "Term\nH100,16,90 days"},
+           {"Term\nH100,16,12 months+ (1 year)", "Term\nH100,16,1 year"},
            {"Term\nH100,16,not reserved", "Term\nH100,16,on demand"},
            {"Term\nH100,16,1 year (no spot)", "Term\nH100,16,1 year"},
            {"Non-preemptible\nH100,16,yes", "Term\nH100,16,on demand"},

@@ -279,7 +279,7 @@ QuotedTerm read_term(const QuoteWords& given, double unit_hours) {
   // In "1 year + 1 year", the second length is an extension or an option, and restates nothing.
   for (std::size_t i = 2; i + 2 < given.size(); ++i)
     if (given[i] == "plus" && hours_in_unit(given[i - 1]) > 1 && number_in_term(given[i + 1]) &&
-        hours_in_unit(given[i + 2]) > 1 && number_in_term(given[i - 2]))
+        hours_in_unit(given[i + 2]) == hours_in_unit(given[i - 1]) && number_in_term(given[i - 2]))
       quoted.is_readable = false;
   for (std::size_t i = 0; i < words.size(); ++i) {
     // "Not on demand" and "no 1-year term" do not say what the term is.
