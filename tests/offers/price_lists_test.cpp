@@ -358,7 +358,7 @@ TEST(PriceLists, OtherCurrenciesScalesAndAbsurdPricesAreRefused) {
                   {"GPU,Price,Notes\nH100,2,for CAD users; EUR only", "\"eur\""},
                   {"GPU,Price,Term\nH100,2,1 year not required", "is not one term"},
                   {"Canadian dollars\nGPU,Price\nH100,$2", "as line 1"},
-                  {"GPU,Price per 100 GPU hours\nH100,200", "times the shipped price"},
+                  {"GPU,Price per 1000 GPU hours\nH100,2", "times the shipped price"},
                   {"GPU,Price (USD mn)\nH100,4.5", "scaled by \"mn\""},
                   {"GPU,Price\nH100,$4.5M", "times the shipped price"},
                   {"36-month commitment\nGPU,Price\nH100,2", "commitment that line 1"},
@@ -447,6 +447,14 @@ TEST(PriceLists, UnusedWordsAndDroppedPricesAreNamed) {
     EXPECT_NE(outcome.offers, "refused") << table;
     EXPECT_TRUE(outcome.says(warning)) << table << testing::PrintToString(outcome.messages);
   }
+}
+
+TEST(PriceLists, APackageOfGpuHoursIsDivided) {
+  for (const std::string sheet : {"Price per 100 GPU hours\nH100,200", "$/1000 GPU-h\nH100,2000",
+                                  "Price per 64 GPUs hrs\nH100,128"})
+    EXPECT_EQ(outcome_of_sheet("GPU," + sheet).offers,
+              outcome_of_sheet("GPU,$/GPU/hr\nH100,2").offers)
+        << sheet;
 }
 
 TEST(PriceLists, NegationsFactorsAndHeadingsEqualTheirPlainForms) {

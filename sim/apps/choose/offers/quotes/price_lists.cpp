@@ -46,7 +46,7 @@ struct SheetPrice {
   /// The row's other prices for the same offer, which are not used.
   std::vector<std::pair<QuoteCell, QuotedPrice>> dropped = {};
 
-  double hourly() const { return amount / (unit.hours > 0 ? unit.hours : 1); }
+  double hourly() const { return amount / unit.package / (unit.hours > 0 ? unit.hours : 1); }
   bool has_plain_heading() const {
     return cell.column == nullptr || is_listed(cell.column->name, kPlainPriceHeadings);
   }
@@ -326,7 +326,10 @@ class SheetReader {
               "the unit " + cited_words(sources[i]) + " overrides the heading \"" +
                   price.cell.column->name + "\"; remove one of them",
               "unused_quote_words");
-      if (price.unit.basis == PriceBasis::kUnstated) price.unit.basis = unit.basis;
+      if (price.unit.basis == PriceBasis::kUnstated) {
+        price.unit.basis = unit.basis;
+        price.unit.package = unit.package;
+      }
       if (price.unit.hours == 0) price.unit.hours = unit.hours;
       if (price.unit.gpus == 0) price.unit.gpus = unit.gpus;
       price.unit.rest.insert(price.unit.rest.end(), unit.rest.begin(), unit.rest.end());
@@ -628,7 +631,7 @@ class SheetReader {
       if (other.unit.basis == PriceBasis::kGpu) gpus = 1;
       if (other.unit.basis == PriceBasis::kAllGpus) gpus = all_gpus;
       // Vendors round, and their months have 720 to 744 hours.
-      const double ratio = other.amount.value_or(0) / hours / per_gpu,
+      const double ratio = other.amount.value_or(0) / other.unit.package / hours / per_gpu,
                    tolerance = hours == 1 ? 0.005 : 0.02;
       const bool restates =
           std::abs(ratio / static_cast<double>(gpus) - 1) <= tolerance ||

@@ -338,9 +338,11 @@ PriceUnit read_price_unit(const QuoteWords& given) {
     if (const auto number = number_in_term(word); number && is_listed(next, "gpu gpus x")) {
       // In "per 100 GPU hours", the number is too large for an instance, and counts hours.
       const bool counts_hours =
-          *number > 16 && i + 2 < words.size() && is_listed(words[i + 2], "hours hrs");
-      if ((is_minimum && *number > 1) || counts_hours)
+          *number > 16 && i + 2 < words.size() && hours_in_unit(words[i + 2]) == 1;
+      if (is_minimum && *number > 1)
         unit.rest.insert(unit.rest.end(), {word, "gpus"});
+      else if (counts_hours)
+        unit.package = *number;
       else
         unit.gpus = static_cast<std::int64_t>(std::min(*number, 1e7));
       ++i;
@@ -378,7 +380,7 @@ PriceUnit read_price_unit(const QuoteWords& given) {
   if (has_word(words, "total cluster")) unit.basis = PriceBasis::kAllGpus;
   if (names_node || unit.gpus > 1) unit.basis = PriceBasis::kInstance;
   if (is_for_all && !names_node) unit.basis = PriceBasis::kAllGpus;
-  if (is_per_gpu || unit.gpus == 1) unit.basis = PriceBasis::kGpu;
+  if (is_per_gpu || unit.gpus == 1 || unit.package > 1) unit.basis = PriceBasis::kGpu;
   return unit;
 }
 

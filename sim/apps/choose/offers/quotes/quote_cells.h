@@ -83,6 +83,7 @@ struct PriceUnit {
   PriceBasis basis = PriceBasis::kUnstated;
   double hours = 0;       ///< the number of hours that the price covers, or 0 if not stated
   std::int64_t gpus = 0;  ///< the GPU count in the unit, such as 8 for "per 8-GPU node"
+  double package = 1;     ///< the GPU hours that are sold together, as in "per 100 GPU hours"
   QuoteWords rest = {};   ///< the remaining words, which may state a rental term
 };
 
