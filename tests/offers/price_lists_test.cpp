@@ -366,6 +366,7 @@ TEST(PriceLists, OtherCurrenciesScalesAndAbsurdPricesAreRefused) {
                   {"GPU,Price,Term\nH100,2,<1 year", "is not one term"},
                   {"GPU,Price,Term\nH100,2,6 months + 6 months", "is not one term"},
                   {"GPU,$/GPU/hr,Size\nH100,2,8 nodes (32 GPUs)", "with nodes of 8 GPUs"},
+                  {"GPU,$/GPU/hr,Size\n8x H100,2,32 (8 nodes)", "with nodes of 8 GPUs"},
                   {"GPU,$/node/hr,GPUs\nH100,12,32 (8 nodes)", "with nodes of 8 GPUs"},
                   {"GPU,Price,Commitment\nH100,2,64 GPUs", "is not one term"},
                   {"GPU,Price,Term\nH100,2,annual (3 months prepaid)", "is not one term"},

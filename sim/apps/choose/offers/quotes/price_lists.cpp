@@ -532,7 +532,7 @@ class SheetReader {
     const bool counts_nodes = is_in_nodes(count);
     const std::int64_t gpus = count.number * (counts_nodes ? node_size(price) : 1);
     // The bill depends on the size of a node, so a count in the other unit must confirm that size.
-    if (count.restated > 0 && (counts_nodes || is_per_instance))
+    if (count.restated > 0 && (counts_nodes || is_per_instance || price.size.instance_gpus > 1))
       if (const std::int64_t node = node_size(price);
           counts_nodes ? count.restated != gpus && count.restated != node
                        : count.restated != divided_up(gpus, node))
