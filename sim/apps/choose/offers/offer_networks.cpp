@@ -102,14 +102,16 @@ QuoteWords network_words(std::string text, QuoteWords& unused) {
 }
 
 /// Keeps only the first speed. A later one may restate it, as in "8x400G (3.2 Tbps)".
-void add_stated_speed(StatedNetwork& stated, double nics, double number, const std::string& unit) {
+/// `is_of_link` says that the speed is a factor, which cannot be the total.
+void add_stated_speed(StatedNetwork& stated, double nics, double number, const std::string& unit,
+                      bool is_of_link) {
   const double gigabits = number * (unit.starts_with('t') ? 1000 : 1);
   const double links = std::max(stated.nics, nics);
   if (stated.gigabits == 0) {
     stated.has_unknown_word |= gigabits == 0;
     stated.gigabits = gigabits;
     stated.nics = links;
-  } else if ((nics > 0 && gigabits > stated.gigabits) ||
+  } else if ((is_of_link && gigabits > stated.gigabits) ||
              std::max(gigabits, stated.gigabits) !=
                  (links > 0 ? links : 8) * std::min(gigabits, stated.gigabits)) {
     stated.unused.push_back(number_text(number) + " " + unit);
@@ -147,10 +149,10 @@ StatedNetwork read_stated_network(const std::string& text) {
       stated.has_unknown_word |= nics != 0;
       nics = std::exchange(number, 0);
     } else if (is_listed(word, "g gb gbe gbps gbit gigabit t tb tbps tbit")) {
-      if (++speeds == 1)
-        is_link_speed =
-            (i > 1 && words[i - 2] == "x") || (i + 1 < words.size() && words[i + 1] == "x");
-      add_stated_speed(stated, nics, number, word);
+      const bool is_factor =
+          (i > 1 && words[i - 2] == "x") || (i + 1 < words.size() && words[i + 1] == "x");
+      if (++speeds == 1) is_link_speed = is_factor;
+      add_stated_speed(stated, nics, number, word, is_factor);
       number = nics = 0;
     } else if (is_listed(word, "node server instance vm host total aggregate gpu")) {
       const bool is_scope = is_listed(word, "total aggregate") || (i > 0 && words[i - 1] == "per");
@@ -169,10 +171,11 @@ StatedNetwork read_stated_network(const std::string& text) {
     if (kind && (!stated.kind || kind > stated.kind)) stated.kind = kind;
   }
   // In "8x HDR (1.6 Tbps)" and "2x NIC, 400G total", the speed is that of all links together.
-  if (stated.nics > 0 && !is_link_speed &&
-      (stated.gigabits >= kLeastNodeGigabits ||
-       stated.gigabits == stated.nics * stated.port_gigabits ||
-       (speeds == 1 && has_word(words, "total aggregate"))))
+  const bool is_large = stated.gigabits >= kLeastNodeGigabits,
+             is_total = speeds == 1 && has_word(words, "total aggregate") &&
+                        stated.gigabits != stated.port_gigabits;
+  if (stated.nics > 0 && (stated.gigabits == stated.nics * stated.port_gigabits ||
+                          (is_link_speed ? is_large && is_total : is_large || is_total)))
     stated.gigabits /= stated.nics;
   // With a NIC count but no speed, as in "4x HDR", use the generation's port speed.
   if (stated.gigabits == 0 && stated.nics + nics > 0) {
