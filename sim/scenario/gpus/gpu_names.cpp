@@ -196,7 +196,10 @@ DescribedGpu read_gpu_name(const std::string& text, const GpuCatalog& catalog) {
     }
     if (!describes_host(words, i, name) && read_word(words[i], name, catalog)) continue;
     name.has_unknown_words = true;
-    if (name.model.empty() && is_digits(words[i].substr(0, words[i].find('x'))))
+    const std::string next = i + 1 < words.size() ? words[i + 1] : "";
+    if (name.model.empty() && is_digits(words[i].substr(0, words[i].find('x'))) &&
+        (is_listed(next, "node* server* machine* instance* system*") ||
+         (words[i].ends_with('x') && name.count > 0)))
       name.unread_count = words[i];
     name.is_other_product |=
         is_listed(words[i], kOtherProductWords) || (words[i] == "ada" && name.model == "a6000");
