@@ -132,8 +132,8 @@ std::string RowLibrary::model_name(const std::string& label) const {
   std::vector<std::string> sized;
   for (const auto& [name, file] : shipped_files(library_, &Library::model_file)) {
     if (has_fractional_size(label) && !has_fractional_size(name)) continue;
-    // Likewise, "17B" must not match "1.7b".
-    if (has_fractional_size(name) &&
+    // Likewise, "17B" must not match "1.7b", although "06B" can only mean "0.6b".
+    if (has_fractional_size(name) && name[name.size() - 4] != '0' &&
         lower_case(label).ends_with(letters_and_digits(name.substr(name.size() - 4))))
       continue;
     if (letters_and_digits(name) == wanted) return name;
