@@ -190,6 +190,7 @@ TEST(Launch, MegatronKeepsTheRotarySettingsOfTheConfiguration) {
   expect_parts(script("qwen3-30b-a3b", R"({"norm_topk_prob": false})"),
                {"--moe-router-pre-softmax "});
   expect_parts(script("qwen3-30b-a3b", R"({"norm_topk_prob": true})"), {}, {"pre-softmax"});
+  expect_parts(script("qwen3-30b-a3b", "{}"), {"- --moe-router-pre-softmax, if"});
   // Megatron-LM has YaRN's flags only for latent attention.
   expect_parts(script("llama3-8b", yarn), {"- The model's yarn scaling of RoPE by a factor of 40"},
                {"--rope-type"});

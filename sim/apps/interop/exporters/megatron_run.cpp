@@ -55,9 +55,12 @@ void add_megatron_constants(const Model& model, const ModelConstants& constants,
   if (!model.experts.are_used()) return;
   // By default, Megatron-LM takes the softmax over the chosen experts only. With one expert per
   // token, megatron_expert_flags() has added this flag.
-  if (!constants.normalizes_top_k && model.experts.score != Experts::Score::kSigmoid &&
-      model.experts.per_token > 1)
-    job.arguments.emplace_back("--moe-router-pre-softmax");
+  if (model.experts.score != Experts::Score::kSigmoid && model.experts.per_token > 1) {
+    if (!constants.normalizes_top_k)
+      job.to_set.emplace_back("--moe-router-pre-softmax, if the model has norm_topk_prob = false.");
+    else if (!*constants.normalizes_top_k)
+      job.arguments.emplace_back("--moe-router-pre-softmax");
+  }
   if (constants.routed_scaling_factor)
     job.arguments.push_back("--moe-router-topk-scaling-factor " +
                             number_text(*constants.routed_scaling_factor));

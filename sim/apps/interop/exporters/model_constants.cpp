@@ -75,7 +75,7 @@ ModelConstants read_model_constants(const std::string& config) {
   constants.aux_loss_coefficient = positive_constant(text, "router_aux_loss_coef aux_loss_alpha");
   constants.routed_scaling_factor = positive_constant(text, "routed_scaling_factor");
   if (const auto normalizes = text.member("norm_topk_prob"))
-    constants.normalizes_top_k = normalizes->as_boolean().value_or(true);
+    constants.normalizes_top_k = normalizes->as_boolean();
   if (const auto name = text.member("name"); name && !is_huggingface_config(text))
     constants.model_name = name->as_string().value_or("");
   return constants;

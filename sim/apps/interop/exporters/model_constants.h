@@ -28,7 +28,8 @@ struct ModelConstants {
   std::optional<double> norm_epsilon;
   std::optional<double> aux_loss_coefficient;   ///< weight of the MoE load-balancing loss; positive
   std::optional<double> routed_scaling_factor;  ///< multiplies the weights of the chosen experts
-  bool normalizes_top_k = true;  ///< whether the chosen experts' weights sum to 1 before that
+  std::optional<bool>
+      normalizes_top_k;  ///< whether the chosen experts' weights sum to 1 before that
   /// The model's name if the constants come from a stepcast model file, and empty if they come from
   /// a config.json. The exported script names this model in a warning, because a checkpoint derived
   /// from the model may have different RoPE settings.
