@@ -134,7 +134,8 @@ def _batch_first(inputs: list[tuple[str, Tensor]]) -> list[tuple[str, Tensor]]:
             return BATCH_NAMES.index(name)
         if tensor.dtype not in (torch.int32, torch.int64):
             return len(BATCH_NAMES)
-        if not index and not name and tensor.dim() == 2 and tensor.shape[1] > 1:
+        if not index and not name and tensor.dim() == 2 and any(
+                key == "pixel_values" and other.shape[:1] != tensor.shape[:1] for key, other in inputs):
             return BATCH_NAMES.index("idx")  # These are tokens, as in model(ids, pixel_values=patches).
         # One integer for each image is a timestep or a label, and not a token of a packed sequence.
         return len(BATCH_NAMES) + any(other.dim() >= 4 and other.shape[-2] > 1 and other.shape[:1] == tensor.shape
