@@ -414,6 +414,9 @@ def check_saved_sparse_tensor():
     for target in ("cuda", "cpu"):
         loaded = torch.load(io.BytesIO(file.getvalue()), target)
         assert (loaded.shape, loaded.is_sparse, loaded._nnz(), loaded.device.type) == ((4, 4), True, 4, target)
+    torch.save(torch.nn.Parameter(torch.eye(4).to_sparse().cuda()), file := io.BytesIO())
+    weight = torch.load(io.BytesIO(file.getvalue()))
+    assert isinstance(weight, torch.nn.Parameter) and weight.requires_grad and weight.is_sparse
 
 
 def check_thread_that_logs() -> None:

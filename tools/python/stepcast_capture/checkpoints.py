@@ -90,6 +90,11 @@ def restored(values: Tensor | None, shape: tuple[int, ...], dtype: Any, was_on_g
     return torch.nn.Parameter(tensor, requires_grad) if is_parameter else tensor.requires_grad_(requires_grad)
 
 
+def restored_sparse(entries: tuple[Any, Tensor, Tensor, bool], requires_grad: bool, is_parameter: bool) -> Tensor:
+    tensor = with_entries(*entries)
+    return torch.nn.Parameter(tensor, requires_grad) if is_parameter else tensor.requires_grad_(requires_grad)
+
+
 def _pickle_without_values() -> None:
     gpu = stand_in.gpu
 
@@ -100,12 +105,13 @@ def _pickle_without_values() -> None:
                 is_plain_cpu_tensor(tensor) and gpu.host.lacks_values(tensor)):
             return call()
         if tensor.is_sparse:
-            return with_entries, (tuple(tensor.shape), tensor._indices(), tensor._values(), tensor.is_coalesced())
+            entries = (tuple(tensor.shape), tensor._indices(), tensor._values().detach(), tensor.is_coalesced())
+            return restored_sparse, (entries, tensor.requires_grad, isinstance(tensor, torch.nn.Parameter))
         view = (tensor.untyped_storage()._cdata, tensor.storage_offset(), tensor.shape, tensor.stride(), tensor.dtype)
         return restored, (_values_of(tensor), tuple(tensor.shape), tensor.dtype, is_fake(tensor), tensor.requires_grad,
                           isinstance(tensor, torch.nn.Parameter), str(view))
 
-    torch.serialization.add_safe_globals([restored, with_entries])
+    torch.serialization.add_safe_globals([restored, restored_sparse])
 
 
 def _load_through_the_cpu() -> None:
