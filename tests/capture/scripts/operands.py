@@ -67,6 +67,7 @@ class Operands(unittest.TestCase):
                 ("index", {"self": logits, "indices": [mask]}, 15),
                 ("index", {"self": logits.permute(2, 0, 1), "indices": [None, mask]}, 15),
                 ("index_put_", {"self": logits, "indices": [mask], "values": rows}, 40),
+                ("index_put_", {"self": logits, "indices": [mask], "values": rows[:, :1]}, 40),
                 ("index_put", {"self": logits.permute(2, 0, 1), "indices": [None, mask], "values": rows.T}, 40),
                 ("masked_select", {"self": logits, "mask": mask[..., None]}, 15),
                 ("masked_scatter", {"self": logits, "mask": mask[..., None], "source": rows}, 40),

@@ -104,8 +104,11 @@ def _selection(name: str, named: Named, result_size: int) -> tuple[Tensor, int, 
         return None
     if name == "index":
         return masks[0], result_size, named["self"].numel()
-    is_broadcast = named["values"].numel() * masks[0].numel() <= result_size
-    return None if is_broadcast else (masks[0], named["values"].numel(), result_size)
+    # The selection is one dimension of the indexed tensor. `values` may lack it, or broadcast over it.
+    first = next(at for at, index in enumerate(named["indices"]) if index is not None)
+    later = named["self"].dim() - first - masks[0].dim()
+    count = named["values"].shape[-later - 1] if named["values"].dim() > later else 1
+    return None if count == 1 else (masks[0], count, masks[0].numel())
 
 
 def make_valid(name: str, named: Named, result_size: int) -> None:
