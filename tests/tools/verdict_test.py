@@ -321,7 +321,7 @@ class ExitCodes(Case):
 
     def test_a_further_condition_does_not_weaken_a_check(self) -> None:
         self.write("loop.log", loop_log(30 * [self.time]))
-        runs = f"--measured loop.log --measured {self.time}s,{self.blind['peak_memory_bytes']}B"
+        runs = f"--measured loop.log --measured {self.time}s,{self.blind['peak_memory_bytes'] / 2**30}GiB"
         for conditions, code in (("outside", 0), ("more-memory", 8), ("more-memory,outside", 8)):
             self.stepcast(f"validate job.json {runs} --fail-if {conditions}", code)
 
