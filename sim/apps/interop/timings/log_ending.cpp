@@ -96,21 +96,19 @@ std::string_view take_last_name(std::string_view& text) {
   return name;
 }
 
-/// Like take_last_name(), but skips qualifiers, as in "loss avg" and "loss at step 10". A qualifier
-/// in parentheses stays in the name, since it may be "(eval)".
+/// Like take_last_name(), but skips qualifiers, as in "loss (avg of 10 steps)" and "loss at step
+/// 10".
 std::string_view take_metric_name(std::string_view& text) {
-  const std::string_view all = text;
   std::string_view name = take_last_name(text);
-  while (
-      is_listed(lower_case(name), "tensor array np.float* is avg mean total value train per token"))
-    name = take_last_name(text);
   if (const std::size_t open = text.rfind('(');
-      name.ends_with(')') && open != std::string_view::npos) {
-    const std::size_t end = text.size() + name.size();
+      name.ends_with(')') && open != std::string_view::npos &&
+      is_listed(text.substr(open + 1), "avg* mean* train*")) {
     text = text.substr(0, open);
-    take_last_name(text);
-    return all.substr(text.size(), end - text.size());
+    name = take_last_name(text);
   }
+  while (is_listed(lower_case(name),
+                   "tensor array np.float* is avg avg) mean total value train train) per token"))
+    name = take_last_name(text);
   std::string_view before = text;
   if (leading_number(name).empty() ||
       !is_listed(take_last_name(before), "step iter* batch epoch") ||
@@ -142,9 +140,7 @@ bool is_nonfinite_loss(std::string_view name, std::string_view value) {
     if (is_listed(word,
                   "best* lowest min max prev* scale* clip* threshold eval* val valid* test if"))
       return false;
-    is_loss |= is_listed(word, "*loss loss* nll xent") ||
-               // A perplexity overflows while its loss is finite.
-               (is_listed(word, "ppl perplexity") && lower_case(value).ends_with("nan"));
+    is_loss |= is_listed(word, "*loss loss* nll xent");
   }
   return is_loss;
 }
