@@ -105,8 +105,8 @@ std::vector<UnitSpan> possible_spans(const SeriesTimeline& timeline, const Witne
   if (logs_microbatches && series.counter && timeline.median_increase(*series.counter) == 1) {
     const bool counts_iterations =
         series.columns[*series.counter].meaning.role == FieldRole::kIterationCounter;
-    const bool names_steps = has_listed_word(
-        name_words(witness.meaning.name), counts_iterations ? "step steps it iter*" : "step steps");
+    const bool names_steps = has_listed_word(name_words(witness.meaning.name),
+                                             counts_iterations ? "step steps iter*" : "step steps");
     // In "step 40 global_step 10", that name fits both counters.
     const auto step = series.column_of(FieldRole::kStepCounter);
     const bool names_both = !witness.is_selected && step && timeline.median_increase(*step) > 1;
