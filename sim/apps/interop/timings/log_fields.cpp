@@ -100,8 +100,11 @@ void skip_deviation(std::string_view& text) {
 /// Removes the word of "60 GB reserved / 80 GB total", which would otherwise name the next size.
 void skip_word_after_size(std::string_view& text) {
   std::string_view rest = text;
-  if ((take_prefix(rest, " reserved ") || take_prefix(rest, " cached ") ||
-       take_prefix(rest, " peak ")) &&
+  if (!take_prefix(rest, " ")) return;
+  const std::string word = lower_case(rest.substr(0, rest.find_first_of(" /")));
+  rest.remove_prefix(word.size());
+  take_prefix(rest, " ");
+  if (is_listed(word, "reserved cached peak") &&
       (rest.starts_with("of ") || rest.starts_with("out of ") || rest.starts_with('/') ||
        (rest.starts_with('(') && digits_at(rest, 1) > 0)))
     text = rest;
@@ -417,13 +420,15 @@ bool FieldScanner::add_listed_fields(std::string_view label, std::string_view& t
   if (values.size() < 2) return false;
   const std::vector<std::string> names = split_at(list, "/");
   const std::string_view suffix = rest;
-  // "mem cur/peak: 20/50 GB" lists two sizes, but "memory/peak: 50/80 GB" has one and the capacity.
+  // "mem cur/peak: 20/50 GB" lists two sizes, but "memory/peak" and "used/max" end with the
+  // capacity.
   const auto names_memory = [](std::string_view name) {
     return has_listed_word(name_words(name), "mem memory vram");
   };
   if (names.size() != values.size() ||
       !(take_suffix(label, meaning(label), rest).unit.is_speed() ||
-        (names_memory(label) && !names_memory(list))) ||
+        (names_memory(label) && !names_memory(list) &&
+         has_listed_word(name_words(list), "peak"))) ||
       rest.empty())
     return false;
   const std::string unit(suffix.begin(), rest.begin());
