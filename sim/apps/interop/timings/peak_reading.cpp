@@ -48,7 +48,7 @@ std::vector<PeakReading> read_peaks(const LoggedTimes& log, const TimedJob& job,
   const std::int64_t first_step_line =
       !log.series.empty() && log.series.front().rows.size() > 2 ? log.series.front().first_line : 0;
   std::vector<PeakReading> named, clear;
-  for (auto& [meaning, value, last_line] : possible_peaks(log, stated)) {
+  for (auto& [meaning, value, last_line, names_step] : possible_peaks(log, stated)) {
     // The allocator keeps what it has reserved, so that size is a peak whenever it is logged.
     bool is_peak = meaning.is_peak || meaning.unit.memory_kind == "reserved", is_named = false;
     double stated_scale = 0;
@@ -68,7 +68,7 @@ std::vector<PeakReading> read_peaks(const LoggedTimes& log, const TimedJob& job,
     }
     const double bytes =
         stated_scale > 0 ? value * stated_scale : logged_bytes(value, meaning.unit.scale, job);
-    if (bytes > 0 && (is_named || (is_peak && last_line >= first_step_line)))
+    if (bytes > 0 && (is_named || (is_peak && (names_step || last_line >= first_step_line))))
       (is_named ? named : clear)
           .push_back({std::min(bytes, kMaxLoggedNumber), meaning.unit.memory_kind,
                       quoted_field(meaning.name)});

@@ -201,7 +201,7 @@ void TimesRecorder::add_text(std::string_view text, bool is_nested_bar) {
   if (text.starts_with("{'train_runtime': ")) times_.ending.recover(line_);
   times_.ending.add(text, line_, scanned_.has_loss, time_stamp_in(scanned_));
   if (is_row && table_.has_nonfinite_loss()) note_nonfinite_loss();
-  note_peaks();
+  note_peaks(text);
   if (const LogField* steps = scanned_.find(FieldRole::kStepsPerEpoch))
     times_.steps_per_epoch = steps->value;
   // The size of the evaluation set may follow under the same name.
@@ -493,7 +493,7 @@ bool TimesRecorder::is_routine_line() {
   return builder != nullptr && builder->series().rows.size() > 1000;
 }
 
-void TimesRecorder::note_peaks() {
+void TimesRecorder::note_peaks(std::string_view text) {
   for (const LogField& field : scanned_.fields) {
     if (field.meaning->role != FieldRole::kMemory || scanned_.is_evaluation() || !(field.value > 0))
       continue;
@@ -505,10 +505,13 @@ void TimesRecorder::note_peaks() {
       return known.meaning.id == field.meaning->id &&
              known.meaning.unit.scale == field.meaning->unit.scale;
     });
+    const bool names_step =
+        counter_in(scanned_.fields) || has_any_phrase(lower_case(text), {"step", "iter", "warmup"});
     if (peak != times_.peaks.end())
-      *peak = {std::move(peak->meaning), std::max(peak->value, field.value), line_};
+      *peak = {std::move(peak->meaning), std::max(peak->value, field.value), line_,
+               peak->names_step || names_step};
     else if (times_.peaks.size() < kMaxPeaks)
-      times_.peaks.push_back({*field.meaning, field.value, line_});
+      times_.peaks.push_back({*field.meaning, field.value, line_, names_step});
   }
 }
 

@@ -16,6 +16,7 @@ struct LoggedPeak {
   FieldMeaning meaning = {};
   double value = 0;
   std::int64_t last_line = 0;  ///< the last line that has the field
+  bool names_step = false;     ///< whether one of those lines mentions a step
 };
 
 struct LoggedTimes {
@@ -62,7 +63,7 @@ class TimesRecorder {
   void open_record(RecordPlace place, std::uint64_t key);
   void close_record();
   void reset_scanned(std::string_view text);
-  void note_peaks();
+  void note_peaks(std::string_view text = {});
   void split_epoch_and_batch();
   void rename_time_of_all_steps();
   void drop_constant_count();
