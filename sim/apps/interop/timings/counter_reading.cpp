@@ -59,7 +59,8 @@ FieldRole counter_role(const RecordSeries& series) {
 
 /// Reads a counter of the samples or tokens of all GPUs. Such a counter advances by the
 /// microbatches of all GPUs, so one that advances by those of only some may belong to one rank.
-CounterReading counter_of_amount(const SeriesTimeline& timeline, Counts counts) {
+CounterReading counter_of_amount(const SeriesTimeline& timeline,
+                                 std::span<const StatedReading> stated, Counts counts) {
   const RecordSeries& series = timeline.series();
   const TimedJob& job = timeline.job();
   const double stride = timeline.steps_per_report(),
@@ -70,6 +71,10 @@ CounterReading counter_of_amount(const SeriesTimeline& timeline, Counts counts) 
                               : series.counter && series.columns[*series.counter].resolution <= 1 &&
                                     std::fmod(stride, batch) != 0;
   if (!is_partial || std::fmod(stride, batch / job.gpus) != 0) return {counts};
+  // A logged speed needs no counter.
+  if (!series.is_bar &&
+      !std::ranges::all_of(witnesses_of(timeline, stated, false), &Witness::is_clock))
+    return {counts};
   return {
       counts,
       warning_note(
@@ -162,10 +167,11 @@ CounterReading what_is_counted(const SeriesTimeline& timeline, const LogHints& h
   const TimedJob& job = timeline.job();
   const FieldRole role = counter_role(series);
   if (const Counts counts = counts_stated_in(stated); counts != Counts::kUnstated) return {counts};
-  if (role == FieldRole::kSampleCounter) return counter_of_amount(timeline, Counts::kSamples);
-  if (role == FieldRole::kTokenCounter) return counter_of_amount(timeline, Counts::kTokens);
+  if (role == FieldRole::kSampleCounter)
+    return counter_of_amount(timeline, stated, Counts::kSamples);
+  if (role == FieldRole::kTokenCounter) return counter_of_amount(timeline, stated, Counts::kTokens);
   const Counts known = counts_stated_in(known_readings(series));
-  if (known == Counts::kSamples) return counter_of_amount(timeline, known);
+  if (known == Counts::kSamples) return counter_of_amount(timeline, stated, known);
   if (hints.has_step_timer || (series.is_bar && hints.has_step_bar)) return {Counts::kSteps};
   const std::vector<Witness> witnesses = witnesses_of(timeline, stated, false);
   std::vector<Note> ignored;
