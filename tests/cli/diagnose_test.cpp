@@ -142,6 +142,10 @@ TEST_F(Diagnose, ATraceOfAnotherRunGetsNoVerdict) {
     folder_.write("t.json", trace_of(gpu, 2, "kernel"));
     EXPECT_EQ(document(check).member("verdicts")->elements().size(), 1U) << gpu;
   }
+  folder_.write("t.json", trace_of(h100, 2, "kernel"));
+  EXPECT_FALSE(
+      diagnose({"t.json", "--scenario", "run.json", "--set", "topology.device.name=H100 SXM"})
+          .out.starts_with("No verdict"));
   for (const std::string& trace :
        {trace_of(h100, 4, "kernel"), trace_of(h100, 0, "kernel"), trace_of(h100, 2, "cpu_op"),
         trace_of("NVIDIA H100 PCIe", 2, "kernel"), trace_of("NVIDIA L4", 2, "kernel")}) {
@@ -195,8 +199,9 @@ TEST_F(Diagnose, MistakesAreNamed) {
                "another device");
   folder_.write("one.json", R"({"model": "smollm2-135m", "topology": "dgx-h100", "num_gpus": 1,
       "stack": "torchtitan", "plan": {}, "training": {"global_batch_size": 1, "seq_len": 128}})");
-  expect_error({"traces", "--scenario", "one.json", "--fail-if", "faster"}, 2, "needs whole steps");
-  expect_error({"traces", "--scenario", "one.json", "--write-stack", "s.json"}, 2, "needs whole");
+  expect_error({"traces", "--scenario", "one.json", "--fail-if", "faster"}, 2,
+               "needs the scenario");
+  expect_error({"traces", "--scenario", "one.json", "--write-stack", "s.json"}, 2, "needs the");
   expect_error({"traces", "--scenario", "gpt-22b-8xa100-full", "--fail-if", "slower"}, 2,
                "judge another device");
 }

@@ -88,7 +88,7 @@ void require_comparable_step(const Diagnosis& diagnosis, const std::string& flag
   for (const Note& warning : diagnosis.warnings)
     if (is_listed(warning.code, codes))
       throw Error(ErrorKind::kUsage,
-                  flag + " needs whole steps and the scenario of the traced run: " + warning.text,
+                  flag + " needs the scenario of the traced run, and whole steps: " + warning.text,
                   {flag});
 }
 

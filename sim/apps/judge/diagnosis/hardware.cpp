@@ -72,6 +72,8 @@ bool Hardware::contradicts(const RankTimeline& trace) const {
   std::ranges::replace(gpu, '/', ' ');
   Scenario scenario;
   scenario.topology.device = device_;
+  std::ranges::replace_if(
+      scenario.topology.device.name, [](char c) { return c == ' ' || c == '_'; }, '-');
   return !other_gpu_text(gpu, scenario).empty();
 }
 
