@@ -115,7 +115,7 @@ void add_read_run(RunScenario run, const MeasurementContext& context, UserMeasur
   // A run that only ran out of memory, for example, has nothing to teach, and its verdict says all.
   const Observation lesson = observation_of("", run.scenario, report);
   const Published& figures = run.scenario.published;
-  const bool has_peak = lesson.memory_ratio > 0 && !figures.out_of_memory;
+  const bool has_peak = lesson.memory_ratio > (figures.out_of_memory ? 1 : 0);
   if ((is_used || lesson.time_ratio > 0) && !has_peak && !figures.out_of_memory &&
       figures.peak_memory > Bytes(0) && figures.memory_kind == MemoryKind::kUnstated)
     context.notes.warn("unstated_memory_kind",

@@ -191,11 +191,13 @@ std::string surprise_text(const Observation& observation) {
 void drop_partial_memory(const RunScenario& run, Observation& observation, Notes& notes) {
   const Published& measured = run.scenario.published;
   const bool is_first_step = measured.partial_memory == PartialMemory::kFirstStep;
-  if (observation.memory_ratio == 0 || !(measured.memory_is_partial() || measured.out_of_memory))
-    return;
+  // The peak of a run that then ran out of memory is a lower bound, so it can only raise a
+  // prediction.
+  const bool is_too_low = measured.out_of_memory && observation.memory_ratio <= 1;
+  if (observation.memory_ratio == 0 || !(measured.memory_is_partial() || is_too_low)) return;
   observation.memory_ratio = 0;
   const char* reason = "the longest samples decide it; import the run with --lengths";
-  if (measured.out_of_memory) reason = "the run needed more, since it ran out of memory";
+  if (is_too_low) reason = "the run needed more, since it ran out of memory";
   if (is_first_step)
     reason = "it is that of the first step, which runs without the optimizer's state";
   notes.leave_out("partial_peak_memory", "the peak memory of " + run.file + ": " + reason,

@@ -152,9 +152,13 @@ class Checks(Case):
         self.write_timed("run.json", 0.6)
         self.assertEqual(self.learned("run.json " * 4)["relative_sigma"], self.learned("run.json")["relative_sigma"])
 
-    def test_the_peak_of_a_run_that_ran_out_of_memory_corrects_nothing(self) -> None:
+    def test_the_peak_of_a_run_that_ran_out_of_memory_only_raises_the_prediction(self) -> None:
         self.write("run.json", RUN)
-        self.write("run.log", titan_log(0.6) + "torch.OutOfMemoryError: CUDA out of memory.\n")
+        failed = titan_log(0.6) + "torch.OutOfMemoryError: CUDA out of memory.\n"
+        self.write("run.log", failed.replace("40.00GiB(50", "76.00GiB(96"))
+        self.assertGreater(self.learned("run.log")["reserved_memory_bytes"], self.learned("")["reserved_memory_bytes"])
+        self.assertIn("peak_memory", self.imported("run.log")["measured"])
+        self.write("run.log", failed.replace("40.00GiB(50", "30.00GiB(38"))
         answer = self.learned("run.log")
         self.assertEqual(answer["reserved_memory_high_bytes"], self.learned("")["reserved_memory_high_bytes"])
         self.assertIn("the run needed more", " ".join(answer["warnings"]))

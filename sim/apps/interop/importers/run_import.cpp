@@ -36,9 +36,11 @@
 #include "sim/base/output/output_path.h"
 #include "sim/base/words.h"
 #include "sim/predict/load/load_scenario.h"
+#include "sim/predict/result/expectation.h"
 #include "sim/scenario/measured_json.h"
 #include "sim/scenario/setting_names.h"
 #include "sim/scenario/spellings.h"
+#include "sim/stepcast.h"
 
 namespace stepcast {
 namespace {
@@ -440,10 +442,12 @@ LogMeasurement logged_measurement(const RunInput& input, const FrameworkOptions&
                               "nothing: the options describe another run than the logged one")}};
   if (problems.empty()) {
     LogMeasurement logged = measurement_of(log, scenario, input.readings);
-    // A scenario with a step time cannot record the failure, so its peak would count as the need.
-    if (!logged.figures.out_of_memory &&
-        std::ranges::count(logged.notes, kLogEndsOutOfMemory, &Note::code) > 0)
-      logged.figures.peak_memory = logged.figures.reserved_memory = Bytes(0);
+    // A scenario with a step time cannot record the failure, so a low peak would count as the need.
+    if (Published& figures = logged.figures;
+        !figures.out_of_memory && figures.peak_memory > Bytes(0) &&
+        std::ranges::count(logged.notes, kLogEndsOutOfMemory, &Note::code) > 0 &&
+        figures.peak_memory < comparable_memory(predict_memory(scenario), figures.memory_kind))
+      figures.peak_memory = figures.reserved_memory = Bytes(0);
     return logged;
   }
   problems.back().message +=
