@@ -314,6 +314,8 @@ void UserMeasurements::add_run_stated_by(const ScenarioSource& source,
   Observation& run = stated.front().observation;
   if (!keep_new_figures(run, runs)) return;
   run.name = run_name(stated.front(), stated);
+  if (const std::string text = surprise_text(run); !text.empty())
+    context.notes.warn("surprising_run", file + ": " + text, {{"file", file}});
   const char* const figure = run.time_ratio > 0 ? "step time" : "peak memory";
   runs.push_back(std::move(run));
   context.notes.name_source("stated_run",
@@ -378,7 +380,7 @@ UserMeasurements read_user_measurements(std::span<const std::string> paths,
   // If no run can correct the prediction, a verdict on a similar run is better than an error.
   if (runs.empty() && context.shows_verdicts)
     for (MeasuredRun& run : all.judged.runs) run.is_of_job |= run.resembles_job;
-  // An answer that is about a run needs neither a correction from it nor a warning about it.
+  // An answer that is about a run needs neither a correction from it nor a warning about its time.
   const bool is_about_run =
       context.shows_verdicts && std::ranges::any_of(all.judged.runs, &MeasuredRun::is_of_job);
   const auto other = std::ranges::find_if(
@@ -391,7 +393,8 @@ UserMeasurements read_user_measurements(std::span<const std::string> paths,
     reject_without_runs(paths, std::span(context.notes.all()).subspan(earlier_notes));
   }
   for (const CheckedRun& run : runs) {
-    if (const std::string text = surprise_text(run.observation); !text.empty() && !is_about_run)
+    if (const std::string text = surprise_text(run.observation);
+        !text.empty() && (!is_about_run || run.observation.time_ratio == 0))
       context.notes.warn("surprising_run", run.file + ": " + text, {{"file", run.file}});
     all.runs.push_back(run.observation);
     all.runs.back().name = run_name(run, runs);
