@@ -52,13 +52,19 @@ int memory_command(const MemoryArguments& arguments, const Options& options) {
     return 0;
   }
   Scenario scenario = workload.scenario();
+  const auto completed = [](const Published& run) {
+    return run.step_time > Seconds(0) && !run.out_of_memory;
+  };
+  bool has_completed = scenario.published.is_own && completed(scenario.published);
   // The notes have given the verdicts, against predictions that the runs had not corrected.
   // A run that ran out of memory corrects nothing, so the answer itself must state it.
   if (const auto& measured = workload.source().measured) {
     if (!arguments.json) scenario.published = {};
-    for (const MeasuredRun& run : measured->runs)
-      if (run.is_of_job && !run.is_superseded && run.scenario.published.out_of_memory)
-        scenario.published = run.scenario.published;
+    for (const MeasuredRun& run : measured->runs) {
+      if (!run.is_of_job || run.is_superseded) continue;
+      has_completed |= completed(run.scenario.published);
+      if (run.scenario.published.out_of_memory) scenario.published = run.scenario.published;
+    }
   }
   check_flags(workload.kind() == WorkloadKind::kCaptured ? kCapturedMemory : kMemory, options);
   Report report;
@@ -66,14 +72,11 @@ int memory_command(const MemoryArguments& arguments, const Options& options) {
     const Activity activity("computing peak memory");
     report = predict_memory(scenario);
   }
-  if (const auto& measured = workload.source().measured; measured && report.fit == Fit::kDoesNotFit)
-    for (const MeasuredRun& run : measured->runs)
-      if (run.is_of_job && run.verdict().time && !run.scenario.published.out_of_memory)
-        print_note(warning_note("run_fits",
-                                run.name +
-                                    ": this run completed its steps, so it either had a setting "
-                                    "that saves memory, or fits with less to spare than predicted",
-                                {{"file", run.name}}));
+  if (has_completed && report.fit == Fit::kDoesNotFit)
+    print_note(warning_note(
+        "run_fits",
+        "the measured run completed its steps, so it either had a setting that saves memory, "
+        "or fits with less to spare than predicted"));
   std::vector<std::string> search;
   if (report.fit == Fit::kDoesNotFit && !scenario.recorded && !unsearchable_field(scenario))
     search = plan_search_command(options, scenario.training.global_batch_size);

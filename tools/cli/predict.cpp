@@ -158,11 +158,12 @@ OutputArguments outputs_after_check(const OutputArguments& asked, int code) {
 void warn_if_memory_is_not_saved(std::span<const Assessment> runs, const Published& saved) {
   for (const Assessment& one : runs)
     if (one.verdict.out_of_memory && one.run->is_of_job && !saved.out_of_memory)
-      print_note(warning_note(
-          "failure_not_saved",
-          one.run->name + ": the saved scenario does not record that it ran out of memory, "
-                          "and may be predicted to fit; add --set measured.out_of_memory=true",
-          {{"file", one.run->name}}));
+      print_note(warning_note("failure_not_saved",
+                              one.run->name +
+                                  ": the saved scenario does not record that it ran out of memory, "
+                                  "and may be predicted to fit; add --set "
+                                  "measured.out_of_memory=true, and remove any measured.step_time",
+                              {{"file", one.run->name}}));
     else if (one.verdict.memory && one.verdict.memory_kind == MemoryKind::kUnstated)
       print_note(warning_note("memory_of_unknown_kind",
                               one.run->name + ": its memory does not correct the saved scenario; "
