@@ -13,8 +13,8 @@ import torch
 import torch.distributed as dist
 from torch.utils.checkpoint import checkpoint
 
-from stepcast_capture import (calls, collectives, libraries, models, optimizers, pinned, session, source_files,
-                              stand_in, trackers, trained_weights)
+from stepcast_capture import (calls, collectives, libraries, models, optimizers, pinned, queries, session,
+                              source_files, stand_in, trackers, trained_weights)
 
 gpu, tl = stand_in.gpu, None
 
@@ -448,7 +448,7 @@ def check_nested_tensors_are_refused() -> None:
 def check_variables():
     # c10/cuda/CUDAAllocatorConfig.h reads the older name first.
     with mock.patch.dict("os.environ", PYTORCH_CUDA_ALLOC_CONF="a", PYTORCH_ALLOC_CONF="b", NVIDIA_TF32_OVERRIDE="0"):
-        assert session._allocator_options() == "a" and not session._uses_tf32(torch.backends.cudnn.conv)
+        assert queries.allocator_options() == "a" and not session._uses_tf32(torch.backends.cudnn.conv)
 
 
 def check_masked_assignment_waits():
@@ -526,7 +526,7 @@ def check_operators_without_kernels():
 def check_allocator_settings():
     with mock.patch.dict("os.environ"):
         torch._C._accelerator_setAllocatorSettings("expandable_segments:True")
-        assert session._allocator_options() == "expandable_segments:True"
+        assert queries.allocator_options() == "expandable_segments:True"
 
 
 def check_collectives_of_lists():
