@@ -336,9 +336,12 @@ PriceUnit read_price_unit(const QuoteWords& given) {
     const bool follows_per = i > 0 && words[i - 1] == "per";
     const bool is_minimum = !follows_per && begins_minimum(words, i);
     if (const auto number = number_in_term(word); number && is_listed(next, "gpu gpus x")) {
-      // In "per 100 GPU hours", the number is too large for an instance, and counts hours.
+      // "Per 100 GPU hours" is a package, "$/72 GPUs/hr" a rack, and a later count a volume tier.
       const bool counts_hours =
-          *number > 16 && i + 2 < words.size() && hours_in_unit(words[i + 2]) == 1;
+          i > 0 && is_listed(words[i - 1], "per $ usd") && !names_gpu && !names_node &&
+          i + 2 < words.size() && hours_in_unit(words[i + 2]) == 1 &&
+          (is_listed(words[i + 2], "hours hrs") ? *number > 16
+                                                : *number >= 100 && std::fmod(*number, 100) == 0);
       if (is_minimum && *number > 1)
         unit.rest.insert(unit.rest.end(), {word, "gpus"});
       else if (counts_hours)
