@@ -470,7 +470,7 @@ TEST(PriceLists, ARackOrAVolumeTierIsNoPackage) {
 TEST(PriceLists, NegationsFactorsAndHeadingsEqualTheirPlainForms) {
   for (const auto& [cells, plain] : QuoteCases{
            {"Term\nH100,16,non-spot", "Term\nH100,16,on demand"},
-           {"Term,Billing\nH100,16,90 days,quarterly", "Term\nH100,16,90 days"},
+           {"Term,Billing\nH100,16,12 weeks,quarterly", "Term\nH100,16,12 weeks"},
            {"Term\nH100,16,12 months+ (1 year)", "Term\nH100,16,1 year"},
            {"Term\nH100,16,not reserved", "Term\nH100,16,on demand"},
            {"Term\nH100,16,1 year (no spot)", "Term\nH100,16,1 year"},
