@@ -623,6 +623,7 @@ TEST(OfferNetworks, VendorsNamesOfNetworksGiveTheKindAndTheSpeed) {
                   {"4x HDR 800 Gb/s", "nccl-ib 100"},
                   {"2x ConnectX-7, 400G total", "nccl-ib 50"},
                   {"2x1.6T", "nccl-ib 400"},
+                  {"2x 800G NDR", "nccl-ib 200"},
                   {"1.6 Tbps x8 HDR", "nccl-ib 200"},
                   {"8x 1.6 Tbps total", "nccl-ib 200"},
                   {"8x HDR 200G total", "nccl-ib 200"},

@@ -171,11 +171,11 @@ StatedNetwork read_stated_network(const std::string& text) {
     if (kind && (!stated.kind || kind > stated.kind)) stated.kind = kind;
   }
   // In "8x HDR (1.6 Tbps)" and "2x NIC, 400G total", the speed is that of all links together.
-  const bool is_large = stated.gigabits >= kLeastNodeGigabits,
-             is_total = speeds == 1 && has_word(words, "total aggregate") &&
-                        stated.gigabits != stated.port_gigabits;
-  if (stated.nics > 0 && (stated.gigabits == stated.nics * stated.port_gigabits ||
-                          (is_link_speed ? is_large && is_total : is_large || is_total)))
+  const bool is_large = stated.gigabits >= kLeastNodeGigabits;
+  const bool is_total = stated.gigabits == stated.nics * stated.port_gigabits ||
+                        (speeds == 1 && has_word(words, "total aggregate") &&
+                         stated.gigabits != stated.port_gigabits);
+  if (stated.nics > 0 && (is_link_speed ? is_large && is_total : is_large || is_total))
     stated.gigabits /= stated.nics;
   // With a NIC count but no speed, as in "4x HDR", use the generation's port speed.
   if (stated.gigabits == 0 && stated.nics + nics > 0) {
