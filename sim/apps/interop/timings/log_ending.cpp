@@ -102,7 +102,9 @@ std::string_view take_metric_name(std::string_view& text) {
   std::string_view name = take_last_name(text);
   if (const std::size_t open = text.rfind('(');
       name.ends_with(')') && open != std::string_view::npos &&
-      is_listed(text.substr(open + 1), "avg* mean* train*")) {
+      is_listed(text.substr(open + 1), "avg* mean* train*") &&
+      !has_any_phrase(std::string(text.substr(open)) + std::string(name),
+                      {"val", "test", "best"})) {
     text = text.substr(0, open);
     name = take_last_name(text);
   }
