@@ -428,7 +428,7 @@ bool FieldScanner::add_listed_fields(std::string_view label, std::string_view& t
   if (names.size() != values.size() ||
       !(take_suffix(label, meaning(label), rest).unit.is_speed() ||
         (names_memory(label) && !names_memory(list) &&
-         has_listed_word(name_words(list), "peak"))) ||
+         lower_case(list).find("/peak") != std::string::npos)) ||
       rest.empty())
     return false;
   const std::string unit(suffix.begin(), rest.begin());

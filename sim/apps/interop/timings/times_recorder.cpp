@@ -33,6 +33,13 @@ bool is_other_fraction(const std::vector<LogField>& fields, std::size_t i) {
   });
 }
 
+/// Returns whether a line says that a step has run, as "after the first step" does.
+bool follows_step(std::string_view text) {
+  const std::vector<std::string> words = name_words(text);
+  return has_listed_word(words, "step steps iter iters iteration* warmup") &&
+         !has_listed_word(words, "before load* checkpoint*");
+}
+
 /// Returns the index of the field that most surely counts steps.
 std::optional<std::size_t> counter_in(const std::vector<LogField>& fields) {
   std::optional<std::size_t> named, unnamed;
@@ -505,11 +512,9 @@ void TimesRecorder::note_peaks(std::string_view text) {
       return known.meaning.id == field.meaning->id &&
              known.meaning.unit.scale == field.meaning->unit.scale;
     });
-    const bool names_step =
-        counter_in(scanned_.fields) || has_any_phrase(lower_case(text), {"step", "iter", "warmup"});
+    const bool names_step = (peak != times_.peaks.end() && peak->names_step) || follows_step(text);
     if (peak != times_.peaks.end())
-      *peak = {std::move(peak->meaning), std::max(peak->value, field.value), line_,
-               peak->names_step || names_step};
+      *peak = {std::move(peak->meaning), std::max(peak->value, field.value), line_, names_step};
     else if (times_.peaks.size() < kMaxPeaks)
       times_.peaks.push_back({*field.meaning, field.value, line_, names_step});
   }

@@ -16,7 +16,7 @@ struct LoggedPeak {
   FieldMeaning meaning = {};
   double value = 0;
   std::int64_t last_line = 0;  ///< the last line that has the field
-  bool names_step = false;     ///< whether one of those lines mentions a step
+  bool names_step = false;     ///< whether one of those lines says that a step has run
 };
 
 struct LoggedTimes {
