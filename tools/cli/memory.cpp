@@ -75,8 +75,7 @@ int memory_command(const MemoryArguments& arguments, const Options& options) {
   if (has_completed && report.fit == Fit::kDoesNotFit)
     print_note(warning_note(
         "run_fits",
-        "the measured run completed its steps, so it either had a setting that saves memory, "
-        "or fits with less to spare than predicted"));
+        "the job has a measured step time, so its run may have had a setting that saves memory"));
   std::vector<std::string> search;
   if (report.fit == Fit::kDoesNotFit && !scenario.recorded && !unsearchable_field(scenario))
     search = plan_search_command(options, scenario.training.global_batch_size);

@@ -446,8 +446,11 @@ LogMeasurement logged_measurement(const RunInput& input, const FrameworkOptions&
     if (Published& figures = logged.figures;
         !figures.out_of_memory && figures.peak_memory > Bytes(0) &&
         std::ranges::count(logged.notes, kLogEndsOutOfMemory, &Note::code) > 0 &&
-        figures.peak_memory < comparable_memory(predict_memory(scenario), figures.memory_kind))
+        figures.peak_memory < comparable_memory(predict_memory(scenario), figures.memory_kind)) {
       figures.peak_memory = figures.reserved_memory = Bytes(0);
+      std::erase_if(logged.notes,
+                    [](const Note& note) { return note.code == "measured_peak_memory"; });
+    }
     return logged;
   }
   problems.back().message +=
