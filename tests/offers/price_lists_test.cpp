@@ -463,7 +463,8 @@ TEST(PriceLists, ARackOrAVolumeTierIsNoPackage) {
        QuoteCases{{"$/72 GPUs/hr\nGB200 NVL72,300", "Price per 72 GPUs per hour\nGB200 NVL72,300"},
                   {"$/GPU/hr (over 1000 GPU hours)\nH100,2", "$/GPU/hr\nH100,2"},
                   {"Price\nH100,$2/GPU/hr for 500 GPU hours", "$/GPU/hr\nH100,2"}})
-    EXPECT_EQ(outcome_of_sheet("GPU," + sheet).offers, outcome_of_sheet("GPU," + plain).offers)
+    EXPECT_EQ(outcome_of_sheet(std::string("GPU,") + sheet).offers,
+              outcome_of_sheet(std::string("GPU,") + plain).offers)
         << sheet;
 }
 
