@@ -317,7 +317,8 @@ class ExitCodes(Case):
 
     def test_memory_says_that_a_job_which_should_not_fit_has_run(self) -> None:
         small = f"memory job.json --set topology.device.memory_capacity={self.blind['peak_memory_bytes']}B"
-        self.assertIn("has a measured step time", " ".join(self.stepcast(f"{small} --measured {self.time}s").stderr.split()))
+        notes = self.stepcast(f"{small} --measured {self.time}s").stderr
+        self.assertIn("has a measured step time", " ".join(notes.split()))
 
     def test_a_further_condition_does_not_weaken_a_check(self) -> None:
         self.write("loop.log", loop_log(30 * [self.time]))
