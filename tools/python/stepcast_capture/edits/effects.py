@@ -106,7 +106,9 @@ class PureCode:
     def _accept_call(self, call: Any) -> None:
         name, holder = called_name(call), getattr(call.func, "value", None)
         if library_path(call.func):
-            return
+            # The last argument of an activation, as in relu(x, True), is `inplace`.
+            is_in_place = re.search("[ei]lu|mish|^hard", name) and call.args and ast.unparse(call.args[-1]) == "True"
+            return self._require(not is_in_place, call)
         if name == "append" or name.endswith("_") and name[:-1] in COMPUTATIONS:
             self._require(self._may_change(holder), call)
         elif is_known_call(self._program, call) or name in STEP_CALLS and name_of(holder) != "self":
