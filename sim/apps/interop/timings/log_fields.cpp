@@ -8,6 +8,7 @@
 #include "sim/apps/interop/timings/line_cursor.h"
 #include "sim/apps/interop/timings/log_clocks.h"
 #include "sim/base/plain_text.h"
+#include "sim/base/text_encoding.h"
 
 namespace stepcast {
 namespace {
