@@ -200,8 +200,9 @@ TEST_F(Diagnose, MistakesAreNamed) {
   folder_.write("one.json", R"({"model": "smollm2-135m", "topology": "dgx-h100", "num_gpus": 1,
       "stack": "torchtitan", "plan": {}, "training": {"global_batch_size": 1, "seq_len": 128}})");
   expect_error({"traces", "--scenario", "one.json", "--fail-if", "faster"}, 2,
-               "needs the scenario");
-  expect_error({"traces", "--scenario", "one.json", "--write-stack", "s.json"}, 2, "needs the");
+               "the traced run, and whole steps");
+  expect_error({"traces", "--scenario", "one.json", "--write-stack", "s.json"}, 2,
+               "the traced run, and whole steps");
   expect_error({"traces", "--scenario", "gpt-22b-8xa100-full", "--fail-if", "slower"}, 2,
                "judge another device");
 }
