@@ -191,10 +191,9 @@ std::string surprise_text(const Observation& observation) {
 void drop_partial_memory(const RunScenario& run, Observation& observation, Notes& notes) {
   const Published& measured = run.scenario.published;
   const bool is_first_step = measured.partial_memory == PartialMemory::kFirstStep;
-  // The peak of a run that then ran out of memory is a lower bound, so it must not lower a
-  // prediction.
-  const bool is_too_low = measured.out_of_memory && observation.memory_ratio <= 1;
-  if (observation.memory_ratio == 0 || !(measured.memory_is_partial() || is_too_low)) return;
+  const bool is_too_low = measured.out_of_memory && observation.memory_ratio == 0 &&
+                          std::max(measured.peak_memory, measured.reserved_memory) > Bytes(0);
+  if (!is_too_low && (observation.memory_ratio == 0 || !measured.memory_is_partial())) return;
   observation.memory_ratio = 0;
   const char* reason = "the longest samples decide it; import the run with --lengths";
   if (is_too_low) reason = "the run needed more, since it ran out of memory";

@@ -46,17 +46,6 @@ Regime simulated_regime(const Scenario& scenario, const Report& report) {
   return regime;
 }
 
-/// Returns the measured memory divided by the predicted memory. Uses the measured peak if there is
-/// one, and otherwise the reserved memory. Reserved memory is less informative, because it includes
-/// cached blocks that the allocator would release before running out of memory.
-double memory_ratio_of(const Published& measured, const Report& report) {
-  const bool is_peak =
-      measured.memory_kind != MemoryKind::kUnstated && measured.memory_kind != MemoryKind::kStatic;
-  if (is_peak && measured.peak_memory > Bytes(0))
-    return measured.peak_memory / comparable_memory(report, measured.memory_kind);
-  return measured.reserved_memory / comparable_memory(report, MemoryKind::kReserved);
-}
-
 }  // namespace
 
 Seconds Report::step_time_at(double score) const {
@@ -101,6 +90,20 @@ Bytes comparable_memory(const Report& report, MemoryKind kind) {
   Bytes largest(0);
   for (const StageMemory& stage : report.memory) largest = std::max(largest, size_on(stage));
   return largest;
+}
+
+double memory_ratio_of(const Published& measured, const Report& report) {
+  const bool is_peak = measured.peak_memory > Bytes(0) &&
+                       measured.memory_kind != MemoryKind::kUnstated &&
+                       measured.memory_kind != MemoryKind::kStatic;
+  const double ratio =
+      is_peak ? measured.peak_memory / comparable_memory(report, measured.memory_kind)
+              : measured.reserved_memory / comparable_memory(report, MemoryKind::kReserved);
+  if (!measured.out_of_memory) return ratio;
+  // The run needed more than its peak. Inside the interval, that peak would lower the upper end.
+  Regime regime = report.facts->regime;
+  regime.transient_memory = report.memory[report.fullest_stage].transient_share();
+  return ratio > memory_correction(regime, {}).range.back() ? ratio : 0;
 }
 
 Observation observation_of(std::string name, const Scenario& scenario, const Report& report) {

@@ -22,6 +22,11 @@ void add_distribution(Report& report);
 /// all pipeline stages.
 Bytes comparable_memory(const Report& report, MemoryKind kind);
 
+/// Returns the measured memory divided by the predicted memory, or 0 if that must not correct
+/// predictions. Prefers the measured peak to the reserved memory, which includes cached blocks that
+/// the allocator would release before running out of memory.
+double memory_ratio_of(const Published& measured, const Report& report);
+
 /// Returns the ratios of the measurements in `scenario` to the predictions in `report`. These
 /// predictions must not already be corrected by the user's measured runs (software.measured_runs).
 /// The time ratio is omitted if the data loader is the bottleneck, because the measured time then

@@ -443,10 +443,11 @@ LogMeasurement logged_measurement(const RunInput& input, const FrameworkOptions&
   if (problems.empty()) {
     LogMeasurement logged = measurement_of(log, scenario, input.readings);
     // A scenario with a step time cannot record the failure, so a low peak would count as the need.
+    Published failed = logged.figures;
+    failed.out_of_memory = std::ranges::count(logged.notes, kLogEndsOutOfMemory, &Note::code) > 0;
     if (Published& figures = logged.figures;
-        !figures.out_of_memory && figures.peak_memory > Bytes(0) &&
-        std::ranges::count(logged.notes, kLogEndsOutOfMemory, &Note::code) > 0 &&
-        figures.peak_memory < comparable_memory(predict_memory(scenario), figures.memory_kind)) {
+        failed.out_of_memory && !figures.out_of_memory && figures.peak_memory > Bytes(0) &&
+        memory_ratio_of(failed, predict_memory(scenario)) == 0) {
       figures.peak_memory = figures.reserved_memory = Bytes(0);
       std::erase_if(logged.notes,
                     [](const Note& note) { return note.code == "measured_peak_memory"; });
