@@ -164,6 +164,23 @@ std::vector<Observation> runs_beside(const Regime& regime, std::span<const Obser
   return runs;
 }
 
+/// Returns the runs of `own` that have the largest measured peak of their job. A smaller peak is
+/// that of another rank or of fewer steps, and does not decide whether the job fits.
+std::vector<Observation> largest_peaks(std::span<const Observation> own) {
+  // Settings such as activation checkpointing change the transient fraction by more than this.
+  constexpr double kSameTransient = 0.005;
+  std::vector<Observation> runs;
+  for (const Observation& run : own) {
+    const auto is_larger = [&](const Observation& other) {
+      return other.memory_ratio > run.memory_ratio && is_same_job(run.regime, other.regime) &&
+             std::abs(other.regime.transient_memory - run.regime.transient_memory) < kSameTransient;
+    };
+    if (run.memory_ratio > 0 && std::ranges::none_of(own, is_larger))
+      runs.push_back({.name = {}, .regime = run.regime, .memory_ratio = run.memory_ratio});
+  }
+  return runs;
+}
+
 }  // namespace
 
 double Correction::at(double score) const {
@@ -230,7 +247,7 @@ Evidence weigh_evidence(const Regime& regime, std::span<const Observation> own,
 Correction memory_correction(const Regime& regime, std::span<const Observation> own) {
   static const ErrorModel model(memory_error_terms(), shipped_error_scales().memory_sigmas,
                                 &Observation::memory_ratio, {});
-  const ErrorEstimate error = model.forecast(regime, own).all;
+  const ErrorEstimate error = model.forecast(regime, largest_peaks(own)).all;
   return widened_for(
       regime, correction_of(error.mean, error.sigma, shipped_error_scales().memory_percentiles));
 }

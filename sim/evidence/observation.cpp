@@ -96,6 +96,9 @@ bool take_figure(std::string_view& line, double& figure) {
   return after == end || *after == '\t';
 }
 
+/// Compares with a tolerance, because stored values are rounded.
+bool agree(double a, double b) { return std::abs(a - b) <= 1e-9 * a; }
+
 double squared_distance(std::span<const double> a, std::span<const double> b) {
   double sum = 0;
   for (std::size_t i = 0; i < a.size(); ++i) sum += (a[i] - b[i]) * (a[i] - b[i]);
@@ -165,19 +168,19 @@ double RegimePoint::layer_distance_to(const RegimePoint& other) const {
                    squared_distance(layer_plan_, other.layer_plan_));
 }
 
-bool is_same_measured_run(const Observation& one, const Observation& other) {
+bool is_same_job(const Regime& one, const Regime& other) {
   const auto job_of = [](const Regime& r) {
     return std::tie(r.framework, r.gpu, r.cluster, r.gpus, r.micro_batch_size, r.tp, r.pp, r.cp,
                     r.ep, r.zero_stage);
   };
-  // Compare with a tolerance, because stored values are rounded.
-  const auto agree = [](double a, double b) { return std::abs(a - b) <= 1e-9 * a; };
   // A model's name can change, as that of an unnamed config.json does. A size of 1 is unknown.
   const bool is_same_model =
-      one.regime.model == other.regime.model ||
-      (one.regime.parameters > 1 && agree(one.regime.parameters, other.regime.parameters));
-  return is_same_model && job_of(one.regime) == job_of(other.regime) &&
-         agree(one.regime.seq_len, other.regime.seq_len) &&
+      one.model == other.model || (one.parameters > 1 && agree(one.parameters, other.parameters));
+  return is_same_model && job_of(one) == job_of(other) && agree(one.seq_len, other.seq_len);
+}
+
+bool is_same_measured_run(const Observation& one, const Observation& other) {
+  return is_same_job(one.regime, other.regime) &&
          agree(one.tokens_per_gpu_s, other.tokens_per_gpu_s) &&
          (one.time_ratio > 0 || agree(one.memory_ratio, other.memory_ratio));
 }

@@ -85,6 +85,9 @@ struct Observation {
   std::string inputs = {};
 };
 
+/// Returns whether two runs have the same model, sequence length, cluster and parallelism.
+bool is_same_job(const Regime& one, const Regime& other);
+
 /// Returns whether `one` and `other` are the same measurement of the same job. Their simulated
 /// times are not compared, because they may come from different releases or profiles.
 bool is_same_measured_run(const Observation& one, const Observation& other);

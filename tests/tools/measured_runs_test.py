@@ -158,11 +158,14 @@ class Checks(Case):
         self.write("run.log", failed.replace("40.00GiB(50", "76.00GiB(96"))
         self.assertGreater(self.learned("run.log")["reserved_memory_bytes"], self.learned("")["reserved_memory_bytes"])
         self.assertIn("peak_memory", self.imported("run.log")["measured"])
-        self.write("run.log", failed.replace("40.00GiB(50", "30.00GiB(38"))
-        answer = self.learned("run.log")
-        self.assertEqual(answer["reserved_memory_high_bytes"], self.learned("")["reserved_memory_high_bytes"])
-        self.assertIn("the run needed more", " ".join(answer["warnings"]))
-        self.assertFalse({"peak_memory", "reserved_memory"} & set(self.imported("run.log")["measured"]))
+        blind = self.learned("", "run.json")
+        # The second peak is above the prediction, but inside its interval.
+        for gib in 30, 1.05 * blind["reserved_memory_bytes"] / 2**30:
+            self.write("run.log", failed.replace("40.00GiB(50.", f"{gib:.2f}GiB({gib / 0.8:.0f}."))
+            answer = self.learned("run.log")
+            self.assertEqual(answer["reserved_memory_high_bytes"], self.learned("")["reserved_memory_high_bytes"])
+            self.assertIn("the run needed more", " ".join(answer["warnings"]))
+            self.assertFalse({"peak_memory", "reserved_memory"} & set(self.imported("run.log")["measured"]))
 
     def test_a_repeated_step_time_does_not_hide_a_larger_peak(self) -> None:
         for name, peak in ("small", "40 GiB"), ("large", "60 GiB"):
@@ -170,10 +173,11 @@ class Checks(Case):
                                                             "memory_kind": "reserved"}})
         self.write_timed("timed.json", 0.6)
         self.assertEqual(self.names("small.json large.json"), ["large"])
-        self.stepcast("predict target.json --measured timed.json -o saved.json")
-        once, later = self.learned("large.json"), self.learned("large.json", "saved.json")
-        for key in "reserved_memory_bytes", "expected_step_time_s":
-            self.assertAlmostEqual(later[key] / once[key], 1, places=4)
+        for stored in "small", "timed":
+            self.stepcast(f"predict target.json --measured {stored}.json -o saved.json")
+            once, later = self.learned("large.json"), self.learned("large.json", "saved.json")
+            for key in "reserved_memory_bytes", "reserved_memory_high_bytes", "expected_step_time_s":
+                self.assertAlmostEqual(later[key] / once[key], 1, places=4)
         self.stepcast("predict saved.json --measured large.json -o again.json")
         self.assertEqual(self.names("large.json", "again.json"), ["timed", "large"])
 
