@@ -115,10 +115,10 @@ void add_read_run(RunScenario run, const MeasurementContext& context, UserMeasur
   // A run that only ran out of memory, for example, has nothing to teach, and its verdict says all.
   const Observation lesson = observation_of("", run.scenario, report);
   const Published& figures = run.scenario.published;
-  const bool has_peak = lesson.memory_ratio > (figures.out_of_memory ? 1 : 0);
+  const bool has_peak = lesson.memory_ratio > 0;
   if ((is_used || lesson.time_ratio > 0) && !has_peak && !figures.out_of_memory &&
       figures.peak_memory > Bytes(0) && figures.memory_kind == MemoryKind::kUnstated)
-    context.notes.warn("unstated_memory_kind",
+    context.notes.warn("memory_of_unknown_kind",
                        run.file +
                            ": its peak memory corrects no prediction, because its kind is unknown; "
                            "type it as in \"54 GiB allocated\" or \"60 GiB reserved\", or set "

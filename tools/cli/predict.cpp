@@ -155,20 +155,21 @@ OutputArguments outputs_after_check(const OutputArguments& asked, int code) {
   return outputs;
 }
 
-void warn_if_memory_is_not_saved(std::span<const Assessment> runs, const Published& saved) {
-  for (const Assessment& one : runs)
-    if (one.verdict.out_of_memory && one.run->is_of_job && !saved.out_of_memory)
-      print_note(warning_note("failure_not_saved",
-                              one.run->name +
-                                  ": the saved scenario does not record that it ran out of memory, "
-                                  "and may be predicted to fit; add --set "
-                                  "measured.out_of_memory=true, and remove any measured.step_time",
-                              {{"file", one.run->name}}));
-    else if (one.verdict.memory && one.verdict.memory_kind == MemoryKind::kUnstated)
-      print_note(warning_note("memory_of_unknown_kind",
-                              one.run->name + ": its memory does not correct the saved scenario; "
-                                              "name its kind, as in \"54GiB reserved\"",
-                              {{"file", one.run->name}}));
+/// Returns `job` with the record that one of its `runs` ran out of memory. Warns instead if that
+/// would replace the job's `stated` figures.
+Workload with_failure(const Workload& job, const Published& stated,
+                      std::span<const Assessment> runs) {
+  const auto failed = std::ranges::find_if(
+      runs, [](const Assessment& one) { return one.verdict.out_of_memory && one.run->is_of_job; });
+  if (failed == runs.end() || stated.out_of_memory) return job;
+  if (stated.source.empty()) return job.with({"measured.out_of_memory=true"});
+  print_note(warning_note("failure_not_saved",
+                          failed->run->name +
+                              ": the saved scenario does not record that it ran out of memory, and "
+                              "may be predicted to fit; add --set measured.out_of_memory=true, and "
+                              "remove any measured.step_time",
+                          {{"file", failed->run->name}}));
+  return job;
 }
 
 /// Freeing a job's programs takes time, so that is left to a worker's next prediction or to the
@@ -284,8 +285,7 @@ int predict_step(const PredictArguments& arguments, const Workload& workload,
         step_document(arguments, scenario, report, shown, more, flags, source.has_searched_plan),
         source.notes));
   }
-  if (!outputs.output.empty()) warn_if_memory_is_not_saved(runs, scenario.published);
-  outputs.save(job, launch);
+  outputs.save(outputs.output.empty() ? job : with_failure(job, even.published, runs), launch);
   return code;
 }
 
