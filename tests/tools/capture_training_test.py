@@ -189,6 +189,7 @@ CASES = [
     ("checkpointing", "side effects", "return x + y", "y = y * random.random()\n$"),
     ("checkpointing", "side effects", "return x + y", "self.scale += 1\n$"),
     ("checkpointing", "side effects", "return x + y", "y = torch.nn.functional.relu(y + 1, True)\n$"),
+    ("checkpointing", "side effects", "return x + y", "y = torch.nn.functional.dropout(y + 1, 0.1, True, True)\n$"),
     ("checkpointing", "side effects", *CENTER, "return x + y", "center = self.center.view(-1)\ncenter.add_(1)\n$"),
     ("checkpointing", "is recomputed", "return x + y", "y = y / (1 + seen)\n$", "loss.backward()", "seen += 1\n$"),
     ("checkpointing", "side effects", *QAT),

@@ -106,8 +106,9 @@ class PureCode:
     def _accept_call(self, call: Any) -> None:
         name, holder = called_name(call), getattr(call.func, "value", None)
         if library_path(call.func):
-            # The last argument of an activation, as in relu(x, True), is `inplace`.
-            is_in_place = re.search("[ei]lu|mish|^hard", name) and call.args and ast.unparse(call.args[-1]) == "True"
+            # The last argument of an activation, as in relu(x, True), is `inplace`, as is the fourth of dropout().
+            has_flag = re.search("[ei]lu|mish|^hard|^threshold", name) or "dropout" in name and len(call.args) == 4
+            is_in_place = has_flag and call.args and ast.unparse(call.args[-1]) == "True"
             return self._require(not is_in_place, call)
         if name == "append" or name.endswith("_") and name[:-1] in COMPUTATIONS:
             self._require(self._may_change(holder), call)
