@@ -357,6 +357,9 @@ TEST(PriceLists, OtherCurrenciesScalesAndAbsurdPricesAreRefused) {
                   {"GPU,Price,Notes\nH100,2,cents per minute", "\"cents\""},
                   {"GPU,Price,Notes\nH100,2,for CAD users; EUR only", "\"eur\""},
                   {"GPU,Price,Term\nH100,2,1 year not required", "is not one term"},
+                  {"GPU,Price,Term\nH100,2,on demand (monthly minimum)", "is a commitment"},
+                  {"GPU,Price,Term\nH100,2,spot with a weekly commitment", "is a commitment"},
+                  {"GPU,Price,Term,Billing\nH100,2,11 months,annual", "contradicts"},
                   {"Canadian dollars\nGPU,Price\nH100,$2", "as line 1"},
                   {"GPU,Price per 1000 GPU hours\nH100,2", "times the shipped price"},
                   {"GPU,Price (USD mn)\nH100,4.5", "scaled by \"mn\""},
@@ -451,8 +454,12 @@ TEST(PriceLists, UnusedWordsAndDroppedPricesAreNamed) {
 }
 
 TEST(PriceLists, APackageOfGpuHoursIsDivided) {
-  for (const std::string sheet : {"Price per 100 GPU hours\nH100,200", "$/1000 GPU-h\nH100,2000",
-                                  "Price per 64 GPUs hrs\nH100,128"})
+  for (const std::string sheet :
+       {"Price per 100 GPU hours\nH100,200", "$/1000 GPU-h\nH100,2000",
+        "Price per 64 GPUs hrs\nH100,128", "Price,Unit\nH100,2000,1000 GPU-hours",
+        "Price (100 GPU hours)\nH100,200", "Price\nH100,$200 for 100 GPU hours",
+        "GPU price per 100 GPU hours\nH100,200", "Price per 250 GPU-hr\nH100,500",
+        "$/50 GPU-h\nH100,100"})
     EXPECT_EQ(outcome_of_sheet("GPU," + sheet).offers,
               outcome_of_sheet("GPU,$/GPU/hr\nH100,2").offers)
         << sheet;
@@ -462,6 +469,7 @@ TEST(PriceLists, ARackOrAVolumeTierIsNoPackage) {
   for (const auto& [sheet, plain] :
        QuoteCases{{"$/72 GPUs/hr\nGB200 NVL72,300", "Price per 72 GPUs per hour\nGB200 NVL72,300"},
                   {"$/GPU/hr (over 1000 GPU hours)\nH100,2", "$/GPU/hr\nH100,2"},
+                  {"Price\nH100,$2/hr for 500 GPU hours", "Price\nH100,$2/hr"},
                   {"Price\nH100,$2/GPU/hr for 500 GPU hours", "$/GPU/hr\nH100,2"}})
     EXPECT_EQ(outcome_of_sheet(std::string("GPU,") + sheet).offers,
               outcome_of_sheet(std::string("GPU,") + plain).offers)
@@ -485,6 +493,8 @@ TEST(PriceLists, NegationsFactorsAndHeadingsEqualTheirPlainForms) {
            {"Cluster size\nH100,16,4 nodes (8 GPUs)", "Nodes\nH100,16,4"},
            {"InfiniBand\nH100,16,no", "Network\nH100,16,RoCE"},
            {"GPUs\nH100,16,<=512", "GPUs\nH100,16,up to 512"},
+           {"Term\nH100,16,on demand (billed monthly; no minimum)", "Term\nH100,16,on demand"},
+           {"Term\nH100,16,on demand (1 hour minimum; paid monthly)", "Term\nH100,16,on demand"},
            {"Term\nH100,16,annual (billed monthly)", "Term\nH100,16,1 year"},
            {"Notes\nH100,16,1-year term not cancellable", "Term\nH100,16,1 year"},
            {"Surcharge per node hour\nH100,16,$4", "Term\nH100,16,on demand"},
@@ -625,6 +635,7 @@ TEST(OfferNetworks, VendorsNamesOfNetworksGiveTheKindAndTheSpeed) {
                   {"2x ConnectX-7, 400G total", "nccl-ib 50"},
                   {"2x1.6T", "nccl-ib 400"},
                   {"2x 800G NDR", "nccl-ib 200"},
+                  {"4x 800G HDR total", "nccl-ib 100"},
                   {"1.6 Tbps x8 HDR", "nccl-ib 200"},
                   {"8x 1.6 Tbps total", "nccl-ib 200"},
                   {"8x HDR 200G total", "nccl-ib 200"},

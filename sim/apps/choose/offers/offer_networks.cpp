@@ -172,10 +172,11 @@ StatedNetwork read_stated_network(const std::string& text) {
   }
   // In "8x HDR (1.6 Tbps)" and "2x NIC, 400G total", the speed is that of all links together.
   const bool is_large = stated.gigabits >= kLeastNodeGigabits;
-  const bool is_total = stated.gigabits == stated.nics * stated.port_gigabits ||
-                        (speeds == 1 && has_word(words, "total aggregate") &&
-                         stated.gigabits != stated.port_gigabits);
-  if (stated.nics > 0 && (is_link_speed ? is_large && is_total : is_large || is_total))
+  const bool is_sum = stated.gigabits == stated.nics * stated.port_gigabits;
+  const bool says_total =
+      speeds == 1 && has_word(words, "total aggregate") && stated.gigabits != stated.port_gigabits;
+  // A factor, as in "2x 800G NDR", is the speed of one link unless two of these signs agree.
+  if (stated.nics > 0 && is_large + is_sum + says_total > (is_link_speed ? 1 : 0))
     stated.gigabits /= stated.nics;
   // With a NIC count but no speed, as in "4x HDR", use the generation's port speed.
   if (stated.gigabits == 0 && stated.nics + nics > 0) {
