@@ -473,5 +473,18 @@ TEST(AnyLog, APauseCountsTheDaysOfADateInAnyOrder) {
   EXPECT_EQ(paused_days("Mar 30", "Apr 2"), 3);
 }
 
+TEST(AnyLog, DarknetNamesItsLossAfterTheValue) {
+  // A healthy run prints NaN for the statistics of a layer without objects.
+  const auto steps = [](const std::string& losses, int first, int last) {
+    return expanded_reports("Region 82 Avg IOU: -nan, Class: -nan, count: 0\n $n(1): " + losses +
+                                ", 0.001000 rate, 2.000000 seconds, $n(32) images\n",
+                            first, last);
+  };
+  const std::string healthy = steps("3.1, 3.2 avg loss", 1, 20);
+  EXPECT_EQ(warning_codes(measured_text(healthy)), "");
+  for (const char* losses : {"-nan, -nan avg loss", "nan, nan avg"})
+    EXPECT_EQ(warning_codes(measured_text(healthy + steps(losses, 21, 30))), "loss_not_finite");
+}
+
 }  // namespace
 }  // namespace stepcast

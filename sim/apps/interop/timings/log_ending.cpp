@@ -168,7 +168,9 @@ void LogEnding::check_losses(std::string_view text, std::int64_t line) {
     const bool is_hidden = name == "of"
                                ? count_after(text, "number of nan iterations", " ") > 0
                                : name == "grad_norm" && number_after(text, "loss", "") == 0.0;
-    if (is_hidden ||
+    // Darknet's loss precedes its name, as in "3.1 avg loss, 0.001 rate, ".
+    const bool is_darknet = text.substr(at + 3).starts_with(" avg") && text_after(text, " rate, ");
+    if (is_hidden || is_darknet ||
         (is_nonfinite_loss(name, value) &&
          !is_listed(lower_case(take_last_name(before)), "best lowest eval* val valid* test if")))
       return note_nonfinite_loss(line);
