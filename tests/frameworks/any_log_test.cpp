@@ -486,5 +486,41 @@ TEST(AnyLog, DarknetNamesItsLossAfterTheValue) {
     EXPECT_EQ(warning_codes(measured_text(healthy + steps(losses, 21, 30))), "loss_not_finite");
 }
 
+TEST(AnyLog, ALossThatStaysNullOrAPerplexityThatStaysNanFailsTheRun) {
+  for (const auto& [format, missing] :
+       {std::pair(R"({"step": $n(1), "loss": @, "step_time": 2.01})", "null"),
+        {R"({"step": $n(1), "loss": @, "loss_scale": 1024, "step_time": 2.01})", "null"},
+        {"Step $n(1)/1000; acc: 0.0; ppl: @; step_time 2.01s", "nan"},
+        {"step $n(1) step_time 2.01s train_ppl @ lr 0.001", "-nan"}}) {
+    const auto steps = [line = std::string(format) + '\n'](const char* value, int first, int last) {
+      return expanded_reports(std::string(line).replace(line.find('@'), 1, value), first, last);
+    };
+    SCOPED_TRACE(format);
+    const std::string start = steps("3.1", 1, 20);
+    const LogMeasurement failed = measured_text(start + steps(missing, 21, 30));
+    ASSERT_EQ(warning_codes(failed), "loss_not_finite");
+    EXPECT_TRUE(failed.notes.back().text.ends_with("(line 21)")) << failed.notes.back().text;
+    // The loss returns, or is logged only in every tenth step.
+    EXPECT_EQ(warning_codes(measured_text(start + steps(missing, 21, 29) + steps("3.1", 30, 30))),
+              "");
+    std::string sparse;
+    for (int step = 1; step < 60; ++step)
+      sparse += steps(step % 10 == 1 ? "3.1" : missing, step, step);
+    EXPECT_EQ(warning_codes(measured_text(sparse)), "");
+  }
+}
+
+TEST(AnyLog, PlaceholdersAfterTheLastLossFailNoRun) {
+  const std::string start = expanded_reports(R"({"step": $n(10), "loss": 3.1, "step_time": 2.01})"
+                                             "\n");
+  for (const std::string line : {R"({"step": $n(10,300), "loss": null, "eval_loss": 3.2})",
+                                 R"({"step": $n(10,300), "loss": null, "split": "val", "f1": 0.5})",
+                                 R"({"step": $n(50), "loss": null, "accuracy": 0.5})",
+                                 R"({"step": 301, "loss": null, "accuracy": 0.$n(1)})",
+                                 R"({"step": $n(10,300), "best_ppl": NaN, "lr": 0.1})"})
+    EXPECT_EQ(warning_codes(measured_text(start + expanded_reports(line + '\n', 1, 5))), "")
+        << line;
+}
+
 }  // namespace
 }  // namespace stepcast

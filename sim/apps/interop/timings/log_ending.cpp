@@ -14,6 +14,7 @@ namespace stepcast {
 namespace {
 
 constexpr const char* kTracebackHeading = "Traceback (most recent call last)";
+constexpr int kStepsOfTrend = 3;  // This number is an assumption.
 
 bool has_any_phrase(std::string_view text, std::initializer_list<std::string_view> phrases) {
   return std::ranges::any_of(phrases, [&](std::string_view phrase) {
@@ -120,6 +121,18 @@ std::string_view take_metric_name(std::string_view& text) {
   return take_last_name(text);
 }
 
+/// Returns whether `text` gives null or NaN for a training loss or a perplexity.
+bool names_missing_loss(std::string_view text) {
+  for (const std::string_view value : {"null", "nan", "NaN"})
+    for (std::size_t at = 0; (at = text.find(value, at + 1)) != std::string_view::npos;) {
+      std::string_view before = text.substr(0, at);
+      const std::string name = lower_case(take_metric_name(before));
+      if (is_nonfinite_loss(is_listed(name, "*ppl *perplexity") ? name + " loss" : name, "nan"))
+        return true;
+    }
+  return false;
+}
+
 /// Returns whether `text` has a tag such as "[W]", "[WARN]" or PyTorch's "[W304 ...]".
 bool has_warning_tag(std::string_view text) {
   while (!(text = text_after(text, "[W").value_or("")).empty())
@@ -174,6 +187,24 @@ void LogEnding::check_losses(std::string_view text, std::int64_t line) {
         (is_nonfinite_loss(name, value) &&
          !is_listed(lower_case(take_last_name(before)), "best lowest eval* val valid* test if")))
       return note_nonfinite_loss(line);
+  }
+}
+
+void LogEnding::check_missing_loss(const LogRecord& record, const RecordPlace& place) {
+  const auto step =
+      place.counter ? std::pair(place.epoch, record.fields[*place.counter].value) : gap_.last_step;
+  // In "ppl nan lr 0.1", all three words become the name of the number.
+  if (std::ranges::any_of(record.fields, [](const LogField& field) {
+        return field.meaning->role == FieldRole::kLoss &&
+               !has_any_phrase(field.meaning->key, {"nan", "null", "scale"});
+      })) {
+    gap_.longest_earlier = std::max(gap_.longest_earlier, std::exchange(gap_.steps, 0));
+    if (std::exchange(gap_.last_step, step) != step) ++gap_.finite_steps;
+  } else if (gap_.finite_steps >= kStepsOfTrend && step > gap_.last_step &&
+             record.mentions != StepInterval::Kind::kEvaluation &&
+             names_missing_loss(record.text)) {
+    gap_.last_step = step;
+    if (gap_.steps++ == 0) gap_.first_line = record.line;
   }
 }
 
@@ -318,6 +349,9 @@ std::optional<Note> LogEnding::warning() const {
                : note(kLogEndsInError, "the run ends in an error" + doubt, line);
   }
   if (nonfinite_line_) return note(kLossNotFinite, "the loss is not finite", *nonfinite_line_);
+  // A program may compute its loss only in some steps, and log null in between.
+  if (gap_.steps >= 2 * gap_.longest_earlier + kStepsOfTrend)
+    return note(kLossNotFinite, "the loss is not finite", gap_.first_line);
   return std::nullopt;
 }
 

@@ -9,7 +9,9 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 
+#include "sim/apps/interop/timings/record_series.h"
 #include "sim/base/messages/note.h"
 
 namespace stepcast {
@@ -29,6 +31,9 @@ class LogEnding {
   void add(std::string_view text, std::int64_t line, bool has_metrics, double clock = NAN);
   /// Looks for a loss that is not finite in any line.
   void check_losses(std::string_view text, std::int64_t line);
+  /// Looks for a loss that turns null, or a perplexity that turns NaN. Both are also placeholders,
+  /// so they count only if no finite loss returns.
+  void check_missing_loss(const LogRecord& record, const RecordPlace& place);
   /// `line` is 0 in a binary file.
   void note_nonfinite_loss(std::int64_t line) { nonfinite_line_ = nonfinite_line_.value_or(line); }
   /// Notes that `text` reports a new step. That alone is no recovery from an earlier error, since
@@ -64,6 +69,11 @@ class LogEnding {
     std::size_t bytes = 0;
     int later_reports = 0;  ///< the number of reports that were certainly written after the sign
   };
+  /// The steps that have reported a null or NaN since the latest finite loss.
+  struct LossGap {
+    std::pair<double, double> last_step;  ///< an epoch and a count
+    std::int64_t first_line = 0, steps = 0, longest_earlier = 0, finite_steps = 0;
+  };
 
   Sign sign_in(std::string_view text, bool has_metrics) const;
   void examine_oldest_line();
@@ -74,6 +84,7 @@ class LogEnding {
   std::deque<PendingLine> pending_;
   std::array<Lines, kNoSign> lines_ = {};
   Progress progress_;
+  LossGap gap_;
   double clock_of_step_ = NAN;
   std::optional<std::int64_t> nonfinite_line_;
   bool has_trained_ = false, ignores_traceback_ = false, ignores_exception_ = false;

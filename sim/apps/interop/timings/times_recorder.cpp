@@ -459,6 +459,7 @@ void TimesRecorder::close_record() {
     builder->series().is_evaluation = open_.mentions != Kind::kTraining && !open_.has_loss;
   }
   open_.has_loss |= open_.mentions == Kind::kTraining && open_.find(FieldRole::kLoss) != nullptr;
+  times_.ending.check_missing_loss(open_, open_place_);
   const RecordSeries& series = builder->series();
   const std::size_t rows = series.rows.size();
   const double position = rows > 0 ? series.rows.back().position : 0;
