@@ -522,5 +522,15 @@ TEST(AnyLog, PlaceholdersAfterTheLastLossFailNoRun) {
         << line;
 }
 
+TEST(AnyLog, EspnetTimesOptimizerStepsButCountsMicrobatches) {
+  // The 40 microbatches between two reports are 10 steps, and take 20 s.
+  const LogMeasurement measurement = measured_text(
+      expanded_reports("2026-03-01 $t(20),315 INFO: 1epoch:train:$n(40,-39)-$n(40)batch: "
+                       "iter_time=0.006, forward_time=0.2, loss=50.8, train_time=2.003\n"),
+      {}, /*accumulates=*/true);
+  EXPECT_NEAR(measurement.figures.step_time.value(), 2.003, 1e-6);
+  EXPECT_EQ(warning_codes(measurement), "counter_is_not_steps");
+}
+
 }  // namespace
 }  // namespace stepcast

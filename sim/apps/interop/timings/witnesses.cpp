@@ -95,8 +95,10 @@ std::vector<UnitSpan> possible_spans(const SeriesTimeline& timeline, const Witne
                                      bool logs_microbatches) {
   const MeasuredUnit& unit = witness.meaning.unit;
   const bool is_time = unit.measure == Measure::kTime || unit.measure == Measure::kNone;
+  // ESPnet counts microbatches, but its "train_time" runs from one optimizer step to the next.
   const bool is_stated = unit.span > UnitSpan::kStep ||
-                         (witness.is_selected && unit.span == UnitSpan::kStep &&
+                         ((witness.is_selected || witness.meaning.key == "train_time") &&
+                          unit.span == UnitSpan::kStep &&
                           (!logs_microbatches || witness.meaning.clarity != Clarity::kPerStep));
   if (is_stated && (is_time || unit.span == UnitSpan::kMicrobatch)) return {unit.span};
   const RecordSeries& series = timeline.series();
