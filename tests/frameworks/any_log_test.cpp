@@ -532,5 +532,15 @@ TEST(AnyLog, EspnetTimesOptimizerStepsButCountsMicrobatches) {
   EXPECT_EQ(warning_codes(measurement), "counter_is_not_steps");
 }
 
+TEST(AnyLog, ABarMayRoundItsCountOfTokens) {
+  std::string text;
+  for (int step = 1; step <= 100; ++step)
+    text += printed("Training: %d%%|#| %.3gM/13.1M [%02d:%02d<00:01, 65.5ktok/s, loss=3.1]\n", step,
+                    step * 0.131072, step / 30, 2 * step % 60);
+  const LogMeasurement measurement = measured_text(text);
+  EXPECT_NEAR(measurement.figures.step_time.value(), 2, 0.02);
+  EXPECT_EQ(warning_codes(measurement), "counter_is_not_steps");
+}
+
 }  // namespace
 }  // namespace stepcast

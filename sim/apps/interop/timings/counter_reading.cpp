@@ -190,11 +190,15 @@ CounterReading what_is_counted(const SeriesTimeline& timeline, const LogHints& h
   if (!chosen->meaning.unit.times_steps() && (timer == nullptr || chosen->readings.size() == 1))
     return {Counts::kSteps};
   const bool is_named_for_steps = role == FieldRole::kUpdateCounter || known == Counts::kSteps;
+  // A bar may round its counts, as in "13.1M", so that only their mean increase is a batch.
+  const double bar_stride =
+      series.is_bar ? series.length() / static_cast<double>(series.rows.size() - 1) : 0;
   if (clock != nullptr && clock->seconds() * job.microbatches <
                               std::max(is_named_for_steps ? 0 : job.least_seconds, 1e-3))
     for (const auto& [counts, per_step] :
          {std::pair(Counts::kTokens, job.tokens), {Counts::kSamples, job.samples}})
-      if (per_step > 1 && std::fmod(timeline.steps_per_report(), per_step) == 0)
+      if (per_step > 1 &&
+          (std::fmod(timeline.steps_per_report(), per_step) == 0 || is_about(bar_stride, per_step)))
         return assumed_counter(series, job.tokens == job.samples ? Counts::kSamples : counts,
                                "it advances by whole batches, and too fast for steps");
   if (is_named_for_steps) return {Counts::kSteps};
