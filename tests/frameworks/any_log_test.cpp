@@ -542,5 +542,14 @@ TEST(AnyLog, ABarMayRoundItsCountOfTokens) {
   EXPECT_EQ(warning_codes(measurement), "counter_is_not_steps");
 }
 
+TEST(AnyLog, ABarWithTheUnitEpCountsEpochs) {
+  const std::string bar =
+      expanded_reports("Training: 50%|#| $n(1)/30 [$t(200)<10:00, 200.00s/ep, loss=3.1]\n");
+  EXPECT_EQ(measured_text(expanded_reports("step $n(1) loss 3.1 step_time 2.0s\n") + bar)
+                .figures.step_time,
+            Seconds(2));
+  EXPECT_EQ(measured_text(bar).figures.step_time, Seconds(0));
+}
+
 }  // namespace
 }  // namespace stepcast

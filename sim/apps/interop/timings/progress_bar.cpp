@@ -69,7 +69,7 @@ bool read_bar_times(std::string_view text, BarDrawing& drawing) {
 }  // namespace
 
 bool BarDrawing::counts_epochs() const {
-  return name_key(unit).starts_with("epoch") || is_listed(name_key(label), "epoch *epochs");
+  return is_listed(name_key(unit), "ep epoch*") || is_listed(name_key(label), "epoch *epochs");
 }
 
 bool BarDrawing::is_of_other_work() const {
