@@ -551,5 +551,14 @@ TEST(AnyLog, ABarWithTheUnitEpCountsEpochs) {
   EXPECT_EQ(measured_text(bar).figures.step_time, Seconds(0));
 }
 
+TEST(AnyLog, AClockMayStartAtAnyValue) {
+  const auto seconds = [](const std::string& line) {
+    return measured_text(expanded_reports(line + '\n')).figures.step_time.value();
+  };
+  EXPECT_NEAR(seconds("step $n(10) loss 3.1 time $n(20,2000.125)s"), 2, 1e-6);
+  // A timer that rises by a millisecond in each step is no clock.
+  EXPECT_NEAR(seconds("step $n(1) loss 3.1 time $n(1,1980.5)ms"), 2, 0.01);
+}
+
 }  // namespace
 }  // namespace stepcast

@@ -152,7 +152,14 @@ bool SeriesTimeline::is_cumulative(std::size_t column) const {
   if (last == nullptr || rises == 0 || 10 * falls > rises) return false;
   // A few times of single steps may rise by chance, but hardly in proportion to the counter.
   const double value = last->value(column);
-  const bool is_named = series_.columns[column].meaning.may_be_clock;
+  const FieldMeaning& meaning = series_.columns[column].meaning;
+  const bool is_named = meaning.may_be_clock;
+  // A clock may start anywhere, as time.perf_counter() does. No timer with a known unit keeps
+  // rising by the least time of its steps. The limits are assumptions.
+  if (meaning.role == FieldRole::kSpeed && meaning.unit.measure == MeasuredUnit::Measure::kTime &&
+      !meaning.is_average && falls == 0 && rises >= 20 &&
+      growth * meaning.unit.scale > counts * steps_per_count_ * std::max(job_.least_seconds, 0.1))
+    return true;
   const bool is_proportional = growth / value > (is_named ? 0.2 : 0.5) * counts / last->position;
   return value > 1e9 || (is_named && rises >= 8) ||
          (is_proportional && (is_named || rises >= 5 ||
