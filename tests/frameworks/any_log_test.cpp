@@ -560,5 +560,13 @@ TEST(AnyLog, AClockMayStartAtAnyValue) {
   EXPECT_NEAR(seconds("step $n(1) loss 3.1 time $n(1,1980.5)ms"), 2, 0.01);
 }
 
+TEST(AnyLog, TheSumsOfTheAllocatorAreNoPeaks) {
+  const LogMeasurement measurement = measured_text(expanded_reports(
+      R"({"step": $n(1), "loss": 3.1, "step_time": 2.01, "reserved_bytes.all.peak": 64424509440, )"
+      R"("reserved_bytes.all.allocated": 75161927680, "reserved_bytes.all.freed": 69793218560})"
+      "\n"));
+  EXPECT_EQ(measurement.figures.peak_memory, Bytes(64424509440));
+}
+
 }  // namespace
 }  // namespace stepcast

@@ -144,7 +144,8 @@ FieldRole role_of_field(const NameWords& words, FieldMeaning& meaning) {
   if (has("*loss loss* ppl perplexity xent nll") && !has("time")) return FieldRole::kLoss;
   if (has("mem memory vram") ||
       (!unit.memory_kind.empty() && (has("max peak") || unit.measure == Measure::kMemory))) {
-    if (unit.is_speed() ||
+    // In torch.cuda.memory_stats(), "allocated" and "freed" after a pool are sums over the run.
+    if (unit.is_speed() || is_listed(meaning.key, "*_all_allocated *_pool_allocated *_freed") ||
         has("cpu host ram rss free total available capacity percent pct delta "
             "retries inactive theoretical estimated limit len swap sys frac* ratio "
             "activation* increase growth diff") ||
