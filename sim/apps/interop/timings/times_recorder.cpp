@@ -35,6 +35,10 @@ bool is_other_fraction(const std::vector<LogField>& fields, std::size_t i) {
 
 /// Returns whether a line says that a step has run, as "after the first step" does.
 bool follows_step(std::string_view text) {
+  // Splitting is slow, and every report of a long log may have a memory size.
+  const std::string lower = lower_case(text);
+  if (!text_after(lower, "step") && !text_after(lower, "iter") && !text_after(lower, "warmup"))
+    return false;
   const std::vector<std::string> words = name_words(text);
   return has_listed_word(words, "step steps iter iters iteration* warmup") &&
          !has_listed_word(words, "before load* checkpoint*");
