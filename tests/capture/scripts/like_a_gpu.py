@@ -502,6 +502,17 @@ def check_pinned_results():
     assert torch.backends.cuda.is_built() or torch.tensor([1], pin_memory=True) == 1
 
 
+def check_only_pinned_memory_is_pinned() -> None:
+    pageable, weight = torch.ones(4), torch.nn.Parameter(torch.ones(4))
+    assert not any(each.is_pinned() for each in (pageable, pageable[1:], pageable.untyped_storage(), weight, zeros()))
+    assert pinned.copy_arguments(pageable, blocks=False) == {"pinned": False}
+    for tensor in (pageable[1:].pin_memory(), torch.ones(4).pin_memory(), torch.ones(4, pin_memory=True)):
+        assert tensor.is_pinned() and tensor[1:].is_pinned() and tensor.pin_memory() is tensor
+        assert not tensor.clone().is_pinned() and not pageable.is_pinned()
+    weight.pin_memory().sum().backward()
+    assert weight.is_leaf and weight.grad.tolist() == [1] * 4
+
+
 def check_waits_of_indexing():
     ids = zeros()
     assert syncs(ids.__getitem__, torch.arange(2)) == syncs(ids.__setitem__, zeros(), 1) == 1

@@ -104,16 +104,16 @@ class FakeGpu(Recorder):
             with self:
                 key = torch._C.DispatchKey.CUDA if is_fake(args[0]) else torch._C.DispatchKey.CompositeImplicitAutograd
                 return func._op_dk(key, *args, **kwargs)
-        if func._opname in ("is_pinned", "_pin_memory"):
-            # To save memory, only a slice is copied, and any other tensor is itself marked as pinned.
-            # Tensor.pin_memory() calls is_pinned() first, and makes no copy if that returns True.
-            tensor = args[0]
-            if pinned.is_pageable_slice(tensor):
-                if func._opname == "is_pinned":
-                    return False
-                tensor = self._on_its_device(aten.clone.default, (tensor,), {}, [tensor])
-            self.host_memory.pin(pinned.pin(tensor))
-            return tensor if func._opname == "_pin_memory" else True
+        if func._opname == "is_pinned":
+            if is_pinned := pinned.is_pinned(args[0]):
+                self.host_memory.pin(args[0])  # It may be a data loader's batch, which is not yet counted as pinned.
+            return is_pinned
+        if func._opname == "_pin_memory":
+            # To save memory, only a slice is copied, and any other tensor shares its storage with the result. The
+            # result must be another tensor, since autograd gives it a history.
+            copy = aten.clone.default if pinned.is_pageable_slice(args[0]) else aten.detach.default
+            self.host_memory.pin(result := pinned.pin(self._on_its_device(copy, args[:1], {}, [args[0]])))
+            return result
         inputs = tensors_in((*args, *kwargs.values()))
         if kwargs.get("pin_memory"):
             result = pinned.pin(self._on_its_device(func, args, {**kwargs, "pin_memory": False}, inputs))

@@ -22,6 +22,10 @@ def pin(value: Any) -> Any:
     return value
 
 
+def is_pinned(tensor: Any) -> bool:
+    return tensor.layout == torch.strided and tensor.untyped_storage() in _storages
+
+
 def is_pageable_slice(tensor: Any) -> bool:
     return type(tensor) is torch.Tensor and tensor.layout == torch.strided and \
         tensor.untyped_storage() not in _storages and tensor.nbytes < tensor.untyped_storage().nbytes()
@@ -30,5 +34,4 @@ def is_pageable_slice(tensor: Any) -> bool:
 def copy_arguments(host_tensor: Any, blocks: bool) -> dict[str, bool]:
     """Returns the arguments to record for a copy between host and GPU. "pinned" is omitted if it has the default value:
     true for a non-blocking copy, and false for a blocking one."""
-    is_pinned = host_tensor.layout == torch.strided and host_tensor.untyped_storage() in _storages
-    return {"pinned": is_pinned} if is_pinned == blocks else {}
+    return {"pinned": blocks} if is_pinned(host_tensor) == blocks else {}
