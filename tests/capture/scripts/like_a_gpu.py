@@ -134,6 +134,18 @@ def check_map_location():
     assert torch.load(io.BytesIO(file.getvalue()), map_location={"cuda:0": "cpu"}).is_cpu
 
 
+def check_loading_to_the_meta_device() -> None:
+    saved = [torch.ones(2, 3), zeros(), torch.nn.Parameter(torch.empty(4, device="cuda")),
+             torch.empty(1 << 16).normal_()]
+    for is_zip in (True, False):
+        torch.save(saved, file := io.BytesIO(), _use_new_zipfile_serialization=is_zip)
+        for target in ("meta", torch.device("meta"), {"cpu": "meta", "cuda:0": "meta"}):
+            loaded = torch.load(io.BytesIO(file.getvalue()), target)
+            assert [(each.is_meta, each.shape, each.dtype, each.requires_grad) for each in loaded] == \
+                [(True, each.shape, each.dtype, each.requires_grad) for each in saved], (is_zip, target)
+        assert not operators(torch.load, io.BytesIO(file.getvalue()), "meta")
+
+
 def check_custom_batch():
     pinned.pin(types.SimpleNamespace(pin_memory=(ids := torch.ones(4)).pin_memory))
     assert pinned.copy_arguments(ids, blocks=True) == {"pinned": True}

@@ -67,12 +67,13 @@ class _Place(str):
         return device
 
 
-def _is_loaded_to_gpu(location: str) -> bool:
+def _loaded_device(location: str) -> str:
     """Applies the running load's map_location to the device from which a tensor was saved."""
     target = _map_location.get()
     if callable(target):
         target = target(_Place("cpu"), location)
-    return "cuda" in str(target.get(location, location) if isinstance(target, dict) else target or location)
+    name = str(target.get(location, location) if isinstance(target, dict) else target or location)
+    return next((device for device in ("cuda", "meta") if device in name), "cpu")
 
 
 def restored(values: Tensor | None, shape: tuple[int, ...], dtype: Any, was_on_gpu: bool, requires_grad: bool,
@@ -82,8 +83,8 @@ def restored(values: Tensor | None, shape: tuple[int, ...], dtype: Any, was_on_g
     views = _views.get({}) if view else {}  # Checkpoints of release 0.7 have no views.
     if view not in views:
         views[view] = _without_values(shape, dtype) if values is None else values
-        if _is_loaded_to_gpu("cuda:0" if was_on_gpu else "cpu"):
-            views[view] = views[view].cuda()
+        if (device := _loaded_device("cuda:0" if was_on_gpu else "cpu")) != "cpu":
+            views[view] = views[view].to(device)
             if values is None:
                 stand_in.gpu.values.drop([views[view]])
     tensor = views[view].detach()
@@ -116,9 +117,9 @@ def _pickle_without_values() -> None:
 
 def _load_through_the_cpu() -> None:
     def note_device(storage: Any, location: str) -> Any:
-        if _is_loaded_to_gpu(location):
+        if (device := _loaded_device(location)) == "cuda":
             _uploads.get({})[storage] = None
-        return storage
+        return torch.UntypedStorage(storage.nbytes(), device="meta") if device == "meta" else storage
 
     def on_its_device(call: Call) -> Tensor:
         """Uploads each storage once, so that tied weights still share their memory."""
