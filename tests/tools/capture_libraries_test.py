@@ -94,6 +94,14 @@ class Launchers(InAFolder):
         (self.folder / "forking.py").write_text(FORKING_SCRIPT)
         self.assertEqual(self.capture(GPT.replace("train", "forking"), 0).report["plan"], "dp 2")
 
+    def test_spawn_without_join_returns_a_context(self) -> None:
+        (self.folder / "joining.py").write_text(
+            "import torch.multiprocessing as mp\n"
+            "context = mp.spawn(print, ('ran',), 2, False)\n"
+            "print(context.join(timeout=1), context.pids(), mp.start_processes(abs, join=False).join(),\n"
+            "      mp.spawn(abs))\n")
+        self.assertIn("\n0 ran\nTrue [] True None\n", self.capture("joining.py", 2).done.stderr)
+
 
 class Offload(InAFolder):
     def test_host_tensors_and_the_update_on_the_cpu_are_counted(self) -> None:

@@ -23,7 +23,7 @@ WITHOUT_EFFECT = [
     (CUDA + "make_graphed_callables", "*", "the warning cuda_graphs_not_captured says that no graph is made"),
     (CUDA + "use_mem_pool", "pool", "creating a pool is refused"),
     (CUDA + "_compile_kernel", "*", "the kernel is recorded by its name and its tensors, with a warning"),
-    (r"torch\.multiprocessing\.(spawn|start_processes)", "join daemon start_method",
+    (r"torch\.multiprocessing\.(spawn|start_processes)", "daemon start_method",
      "the captured rank runs in this process until the capture ends"),
     (r"torch\.nn\.parallel\.comm\.scatter", "chunk_sizes dim streams out", "any call but one for one GPU is refused"),
     (DISTRIBUTED + "(monitored_barrier|_store_based_barrier|_set_pg_timeout)", "*", "no other rank is waited for"),

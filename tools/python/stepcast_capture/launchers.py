@@ -104,10 +104,12 @@ def _deepspeed(settings: Settings, runner: Any) -> None:
 
 
 def _own_ranks(settings: Settings, multiprocessing_of_torch: Any) -> None:
-    def run_own_rank(fn: Any, args: tuple[Any, ...] = (), nprocs: int = 1, *others: Any, **options: Any) -> None:
+    def run_own_rank(fn: Any, args: tuple[Any, ...] = (), nprocs: int = 1, join: bool = True, *others: Any,
+                     **options: Any) -> Any:
         if not settings.gpus_are_stated:
             _take_count(settings, "the script", [nprocs])
         fn(settings.rank % nprocs, *args)
+        return None if join else multiprocessing_of_torch.ProcessContext([], [])  # No process is left to wait for.
 
     replace(multiprocessing_of_torch, spawn=run_own_rank, start_processes=run_own_rank)
     # Use one thread in forked children, because OpenMP would hang after a fork.
