@@ -380,6 +380,24 @@ def check_selection_on_the_host():
     assert warns(lambda: real[skipped < 0.1]) and not warns(lambda: skipped[real < 0.1])
 
 
+def check_reads_of_skipped_random_numbers() -> None:
+    def reads(x: torch.Tensor) -> list[bool]:
+        lengths = (x * 8).long()
+        return [warns(read) for read in (
+            lambda: 1 if x[0] > 0.5 else 0, lambda: 1 if x.mean().item() > 0.2 else 0, lambda: range(lengths.max()),
+            lambda: lengths[:4].tolist(), lambda: lengths.unique(), lambda: torch.ones(4)[x[:4] < 0.5],
+            lambda: zeros()[x[:4] < 0.5], lambda: zeros()[(x[:4] < 0.5).cuda()])]
+
+    def initializes(weight: torch.Tensor) -> str:
+        torch.nn.init.trunc_normal_(weight)
+        assert weight.abs().max() <= 2
+        return "" if weight.isnan().any() or weight.new_zeros(()) else f"{weight.std().item()} {weight}"
+
+    assert reads(torch.empty(1 << 16).uniform_()) == reads(torch.empty(1 << 16).normal_()) == [True] * 8
+    assert reads(torch.rand(1 << 16)) == [False] * 8
+    assert not warns(initializes, torch.empty(256, 256))
+
+
 def check_printing_waits():
     assert syncs(str, zeros()) == 1
 

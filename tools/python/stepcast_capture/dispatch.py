@@ -3,6 +3,7 @@ tensors on the CPU stay real."""
 from __future__ import annotations
 
 import functools
+import re
 import sys
 import threading
 from typing import Any
@@ -12,7 +13,7 @@ from torch._subclasses.fake_tensor import (DynamicOutputShapeException, FakeTens
                                            UnsupportedOperatorException)
 from torch.utils._pytree import tree_map_only
 
-from stepcast_capture import missing_kernels, pinned, sparse
+from stepcast_capture import missing_kernels, pinned, sanity_checks, sparse
 from stepcast_capture.call_site import RUN_BACKWARD, CallSites, source_line
 from stepcast_capture.errors import HIDDEN_FILES
 from stepcast_capture.guesses import Findings
@@ -22,6 +23,7 @@ from stepcast_capture.log import Log, Operator
 from stepcast_capture.recorder import Arguments, Keywords, Recorder, dispatches_itself, is_collective
 from stepcast_capture.script_names import frames_from
 from stepcast_capture.settings import UNSUPPORTED, fail
+from stepcast_capture.source_files import shown_file
 from stepcast_capture.stand_in import unsupported
 from stepcast_capture.values import is_fake, tensors_in
 
@@ -29,6 +31,9 @@ Tensor = Any
 aten = torch.ops.aten
 GPU = torch.device("cuda", 0)
 COMPARES_OR_READS = ("_local_scalar_dense", "equal", "allclose")
+SIZED_BY_NUMBERS = re.compile("unique|^(nonzero|bincount|repeat_interleave)$")
+# The files whose functions only pass a call on to an operator.
+FORWARDS = re.compile(rf"{HIDDEN_FILES.pattern}|/torch/(functional|overrides|_jit_internal|_tensor|utils/_device)\.py$")
 UNMODELED_DTYPES = (torch.float64, torch.complex64, torch.complex128)
 SCATTERS = ("scatter", "scatter_add", "index_add", "index_put", "masked_scatter")
 READS_ERROR_CODES = ("_linalg_check_errors", "_linalg_eigh", "_linalg_svd")  # The CPU waits for these operators.
@@ -136,9 +141,12 @@ class FakeGpu(Recorder):
             kwargs["device"] = GPU
         elif not any(map(is_fake, inputs)):
             result = self.host.run(func, args, kwargs, inputs)
+            self.host.follow_random(name, args, inputs, result)
             unknown = list(filter(self.host.is_unknown, inputs))
             if any(map(_is_mask, unknown)) and torch.Tag.dynamic_output_shape in func.tags:
                 self.findings.guessed("set the size of a tensor on the CPU", "arbitrary")
+            elif name in COMPARES_OR_READS or SIZED_BY_NUMBERS.search(name):
+                self.note_read_on_host(inputs, name == "_local_scalar_dense")
             return self.host.guessed(result) if unknown else result
         if target == "meta":
             return func(torch.empty(args[0].shape, dtype=args[0].dtype, device="meta"), *args[1:], **kwargs)
@@ -155,6 +163,19 @@ class FakeGpu(Recorder):
         if target == "cuda" and inputs and not is_fake(inputs[0]) and (name.endswith("_like") or name[:4] == "new_"):
             args = (self.empty(torch.empty_like(args[0], device="meta")), *args[1:])
         return self._launch(func, args, kwargs, inputs)
+
+    def note_read_on_host(self, tensors: list[Tensor], may_only_log: bool) -> None:
+        """Warns if the script's own code acts on skipped random numbers. Libraries are exempt, since they read them to
+        initialize weights, as trunc_normal_() does. With `may_only_log`, a float counts only if it reaches a branch."""
+        if not (read := list(filter(self.host.is_random, tensors))):
+            return
+        frame = next((each for each in frames_from(sys._getframe()) if not FORWARDS.search(each.f_code.co_filename)),
+                     None)
+        if frame and shown_file(frame.f_code.co_filename, "")[1] and sanity_checks.passing_value(frame) is None:
+            if may_only_log and read[0].is_floating_point():
+                self.findings.read_unknown_scalar("arbitrary")
+            else:
+                self.findings.guessed("was read on the CPU", "arbitrary")
 
     def _note_gpu_of_weights(self, index: int) -> None:
         """Warns if the script moves weights to a second GPU. Index 0 counts only if it comes first, since every fake
@@ -282,6 +303,8 @@ class FakeGpu(Recorder):
         self.values.resolve(deciding)
         if not self.values.knows(deciding):
             self.findings.guessed("set the size of a tensor", "1 in every element, so that a mask selects all")
+        elif any(map(self.host.is_random, deciding)):
+            self.findings.guessed("set the size of a tensor", "arbitrary")
         if func is aten.index.Tensor:
             result = self._indexed(*args)
         elif func is aten.masked_select.default:

@@ -56,13 +56,13 @@ class Findings:
                       f"a value that only real training knows {use}; it was taken to be {value}, and a real step "
                       "may differ")
 
-    def read_unknown_scalar(self) -> None:
+    def read_unknown_scalar(self, value: str = "1") -> None:
         """Warns if the script's running function branches on the scalar that it reads. The results of float() and
         cpu() have plain types, so they cannot report a comparison themselves."""
         frame = next((each for each in frames_from(sys._getframe(1))
                       if shown_file(each.f_code.co_filename, each.f_code.co_name)[1]), None)
         if frame and _reaches_a_branch(frame.f_code, frame.f_lasti):
-            self.guessed("chose a branch")
+            self.guessed("chose a branch", value)
 
     @contextlib.contextmanager
     def without_guesses(self) -> Iterator[None]:

@@ -3,12 +3,13 @@ from __future__ import annotations
 
 import ctypes
 import mmap
+import re
 import weakref
 from typing import Any
 
 import torch
 
-from stepcast_capture.values import MAX_FLOATS, tensors_in
+from stepcast_capture.values import MAX_FLOATS, tensors_in, tests_finiteness
 
 Tensor = Any
 LEAST_ELEMENTS = 1 << 16
@@ -49,6 +50,7 @@ class HostWeights:
     def __init__(self) -> None:
         self._storages: weakref.WeakSet[Any] = weakref.WeakSet()  # the storages whose initialization was skipped
         self._guessed: weakref.WeakSet[Any] = weakref.WeakSet()  # the storages that were computed from unknown values
+        self._random: weakref.WeakSet[Any] = weakref.WeakSet()  # the storages that depend on skipped random numbers
 
     @staticmethod
     def is_large(tensor: Tensor) -> bool:
@@ -67,8 +69,18 @@ class HostWeights:
         self._storages.add(storage)
         return tensor
 
+    def is_random(self, tensor: Tensor) -> bool:
+        return tensor.layout == torch.strided and tensor.untyped_storage() in self._random
+
     def is_unknown(self, tensor: Tensor) -> bool:
-        return self.lacks_values(tensor) or tensor.layout == torch.strided and tensor.untyped_storage() in self._guessed
+        return self.lacks_values(tensor) or self.is_random(tensor) or \
+            tensor.layout == torch.strided and tensor.untyped_storage() in self._guessed
+
+    def follow_random(self, name: str, args: tuple[Any, ...], inputs: list[Tensor], result: Any) -> None:
+        """Marks results of any size that depend on skipped random numbers, which are all taken to be finite."""
+        if any(map(self.is_random, inputs)) and not re.search("^new_|_like$", name) and \
+                not tests_finiteness(name, args):
+            self._random.update(each.untyped_storage() for each in tensors_in([result]) if each.layout == torch.strided)
 
     def guessed(self, result: Any) -> Any:
         """Returns `result`, whose larger tensors stay unknown if they are copied to the GPU."""
@@ -85,6 +97,7 @@ class HostWeights:
             return func(*args, **kwargs)
         name = func._opname
         if name in ("normal_", "uniform_"):
+            self._random.add(args[0].untyped_storage())
             return self.without_values(args[0])
         if not any(map(self.lacks_values, inputs)):
             return func(*args, **kwargs)

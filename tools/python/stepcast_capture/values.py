@@ -104,7 +104,7 @@ class _Deferred:
         return self._value
 
 
-def _tests_finiteness(name: str, args: tuple[Any, ...]) -> bool:
+def tests_finiteness(name: str, args: tuple[Any, ...]) -> bool:
     """Returns whether an operator tests for infinity or NaN. This includes comparisons of a tensor with itself or with
     infinity, which is how isfinite() and isinf() reach the dispatcher."""
     if name in ("eq", "ne"):
@@ -298,7 +298,7 @@ class KnownValues:
         finite, and from the zeros with which an MoE router initializes its mask."""
         name = func._opname
         flags = [self._flags.get(_key(tensor)) for tensor in inputs if is_fake(tensor)] if self._flags else []
-        if _tests_finiteness(name, args):
+        if tests_finiteness(name, args):
             if output.dim() and self._can_compute(inputs):
                 return False  # Known masks and labels hold real infinities and NaNs, unlike a loss or a norm.
             value = name == "eq" and args[1] is args[0] or name == "ne" and args[1] is not args[0]
