@@ -45,7 +45,7 @@ std::string implausible_time(const RunScenario& run, const Report& report,
   if (observation.time_ratio == 0) return "";
   const std::string given = "step_time = " + to_text(measured);
   if (std::string text = wrong_unit_text(measured, report.step_time, observation); !text.empty())
-    return text;
+    return text + (run.times.is_logged ? ", which --measured-as can state" : "");
   // Reject a step time that implies more than the device's peak FLOP/s. Skip the check if the
   // simulation also exceeds the peak, which can happen with a CPU's nominal peak.
   if (measured < report.least_busy_time && report.least_busy_time < report.busy_time)
