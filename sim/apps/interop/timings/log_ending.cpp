@@ -6,6 +6,7 @@
 
 #include "sim/apps/interop/timings/chinese_terms.h"
 #include "sim/apps/interop/timings/log_text.h"
+#include "sim/apps/interop/timings/measured_unit.h"
 #include "sim/base/csv/csv_numbers.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/text_encoding.h"
@@ -104,8 +105,8 @@ std::string_view take_metric_name(std::string_view& text) {
   if (const std::size_t open = text.rfind('(');
       name.ends_with(')') && open != std::string_view::npos &&
       is_listed(text.substr(open + 1), "avg* mean* train*") &&
-      !has_any_phrase(std::string(text.substr(open)) + std::string(name),
-                      {"val", "test", "best"})) {
+      !has_listed_word(name_words(std::string(text.substr(open)) + std::string(name)),
+                       "val validation eval* dev test best")) {
     text = text.substr(0, open);
     name = take_last_name(text);
   }
