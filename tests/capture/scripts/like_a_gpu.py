@@ -385,7 +385,7 @@ def check_reads_of_skipped_random_numbers() -> None:
         lengths = (x * 8).long()
         return [warns(read) for read in (
             lambda: 1 if x[0] > 0.5 else 0, lambda: 1 if x.mean().item() > 0.2 else 0, lambda: range(lengths.max()),
-            lambda: lengths[:4].tolist(), lambda: lengths.unique(), lambda: torch.ones(4)[x[:4] < 0.5],
+            lambda: int(lengths[0]), lambda: lengths.unique(), lambda: torch.ones(4)[x[:4] < 0.5],
             lambda: zeros()[x[:4] < 0.5], lambda: zeros()[(x[:4] < 0.5).cuda()])]
 
     def initializes(weight: torch.Tensor) -> str:

@@ -171,7 +171,8 @@ class FakeGpu(Recorder):
             return
         frame = next((each for each in frames_from(sys._getframe()) if not FORWARDS.search(each.f_code.co_filename)),
                      None)
-        if frame and shown_file(frame.f_code.co_filename, "")[1] and sanity_checks.passing_value(frame) is None:
+        if frame and shown_file(frame.f_code.co_filename, "")[1] and \
+                all(sanity_checks.passing_value(frame, of_call) is None for of_call in (False, True)):
             if may_only_log and read[0].is_floating_point():
                 self.findings.read_unknown_scalar("arbitrary")
             else:

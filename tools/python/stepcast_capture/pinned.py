@@ -8,6 +8,7 @@ from typing import Any
 import torch
 
 _storages: weakref.WeakSet[Any] = weakref.WeakSet()
+registered: set[int] = set()  # the addresses that were given to cudaHostRegister()
 
 
 def pin(value: Any) -> Any:
@@ -23,7 +24,11 @@ def pin(value: Any) -> Any:
 
 
 def is_pinned(tensor: Any) -> bool:
-    return tensor.layout == torch.strided and tensor.untyped_storage() in _storages
+    if tensor.layout != torch.strided:
+        return False
+    storage = tensor.untyped_storage()
+    return storage in _storages or bool(registered) and storage.device.type == "cpu" and \
+        storage.data_ptr() in registered
 
 
 def is_pageable_slice(tensor: Any) -> bool:

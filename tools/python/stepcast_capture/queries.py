@@ -13,7 +13,7 @@ from typing import Any, NoReturn
 import torch
 from torch.utils._python_dispatch import _disable_current_modes
 
-from stepcast_capture import nvml, stand_in
+from stepcast_capture import nvml, pinned, stand_in
 from stepcast_capture.call_site import source_line
 from stepcast_capture.guesses import Findings
 from stepcast_capture.patching import replace, replace_if_present, returning, supply
@@ -51,6 +51,14 @@ def allocator_options() -> str:
 class _Runtime:
     """Stands in for torch.cuda.cudart(), with which scripts start a profiler or pin memory."""
     cudaError = types.SimpleNamespace(success=0)
+
+    def cudaHostRegister(self, address: int, size: int, flags: int) -> int:
+        pinned.registered.add(address)
+        return 0
+
+    def cudaHostUnregister(self, address: int) -> int:
+        pinned.registered.discard(address)
+        return 0
 
     def __getattr__(self, name: str) -> Callable[..., int]:
         if not name.startswith("cuda"):

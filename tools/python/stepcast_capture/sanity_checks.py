@@ -33,9 +33,10 @@ def _passing_value(code: CodeType, offset: int) -> bool | None:
     return None if jump_raises == next_raises else (match[1] == "TRUE") == next_raises
 
 
-def passing_value(frame: FrameType) -> bool | None:
+def passing_value(frame: FrameType, of_call: bool = False) -> bool | None:
     """Returns the truth value that the condition being tested in `frame` must have to avoid an exception.
 
-    Returns None if both branches raise, or if neither does.
+    Returns None if both branches raise, or if neither does. With `of_call`, the condition is the result of the running
+    call, as in `assert torch.equal(a, b)`.
     """
-    return _passing_value(frame.f_code, frame.f_lasti)
+    return _passing_value(frame.f_code, frame.f_lasti + of_call)

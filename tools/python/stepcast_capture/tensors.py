@@ -179,14 +179,6 @@ def _accept_replaced_shards(fsdp: ModuleType) -> None:
 def _read_through_the_mode(gpu: FakeGpu) -> None:
     guess = guessed_float_type(gpu.findings)
 
-    def export(call: Call) -> Any:
-        """Replaces tolist() and numpy(), which read a CPU tensor without an operator."""
-        gpu.note_read_on_host([call.args[0]], may_only_log=True)
-        return call()
-
-    for name in ("tolist", "numpy"):
-        replaces(torch.Tensor, name)(export)
-
     def item(tensor: Tensor) -> Any:
         value = torch._C.TensorBase.item(tensor)
         return guess(value) if isinstance(value, float) and not gpu.values.knows([tensor]) else value
