@@ -176,7 +176,10 @@ std::vector<Observation> largest_peaks(std::span<const Observation> own) {
              std::abs(other.regime.transient_memory - run.regime.transient_memory) < kSameTransient;
     };
     if (run.memory_ratio > 0 && std::ranges::none_of(own, is_larger))
-      runs.push_back({.name = {}, .regime = run.regime, .memory_ratio = run.memory_ratio});
+      runs.push_back({.name = {},
+                      .regime = run.regime,
+                      .memory_ratio = run.memory_ratio,
+                      .out_of_memory = run.out_of_memory});
   }
   return runs;
 }
@@ -247,9 +250,20 @@ Evidence weigh_evidence(const Regime& regime, std::span<const Observation> own,
 Correction memory_correction(const Regime& regime, std::span<const Observation> own) {
   static const ErrorModel model(memory_error_terms(), shipped_error_scales().memory_sigmas,
                                 &Observation::memory_ratio, {});
-  const ErrorEstimate error = model.forecast(regime, largest_peaks(own)).all;
-  return widened_for(
-      regime, correction_of(error.mean, error.sigma, shipped_error_scales().memory_percentiles));
+  const auto correction_by = [&](std::span<const Observation> runs) {
+    const ErrorEstimate error = model.forecast(regime, runs).all;
+    return widened_for(
+        regime, correction_of(error.mean, error.sigma, shipped_error_scales().memory_percentiles));
+  };
+  std::vector<Observation> runs = largest_peaks(own);
+  Correction correction = correction_by(runs);
+  // A run that ran out of memory does not show how much the job needs at most.
+  if (std::erase_if(runs, [](const Observation& run) { return run.out_of_memory; }) > 0) {
+    const Correction without = correction_by(runs);
+    for (std::size_t i = correction.range.size() / 2; i < correction.range.size(); ++i)
+      correction.range[i] = std::max(correction.range[i], without.range[i]);
+  }
+  return correction;
 }
 
 double sigma_of_rates(Unknown unknown, const Regime& regime, const Evidence& evidence) {

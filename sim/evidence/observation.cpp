@@ -197,6 +197,7 @@ void write_observations(JsonWriter& json, std::span<const Observation> runs) {
         [&](const char* key, double figure, NumberRange range) {
           if (figure != range.min) json.member(key, figure);
         });
+    if (run.out_of_memory && run.memory_ratio > 0) json.member("out_of_memory", true);
     if (!run.inputs.empty()) json.member("inputs", run.inputs);
     json.end_object();
   }
@@ -216,6 +217,7 @@ std::vector<Observation> read_observations(const JsonValue& list, Problems& prob
         [&](const char* key, double& figure, NumberRange range) {
           figure = fields.number(key, range, range.min);
         });
+    runs.back().out_of_memory = fields.boolean("out_of_memory", false);
     runs.back().inputs = fields.text("inputs", "");
     fields.finish();
   }

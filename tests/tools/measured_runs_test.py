@@ -158,14 +158,23 @@ class Checks(Case):
         self.write("run.log", failed.replace("40.00GiB(50", "76.00GiB(96"))
         self.assertGreater(self.learned("run.log")["reserved_memory_bytes"], self.learned("")["reserved_memory_bytes"])
         self.assertIn("peak_memory", self.imported("run.log")["measured"])
-        blind = self.learned("", "run.json")
-        # The second peak is above the prediction, but inside its interval.
-        for gib in 30, 1.05 * blind["reserved_memory_bytes"] / 2**30:
-            self.write("run.log", failed.replace("40.00GiB(50.", f"{gib:.2f}GiB({gib / 0.8:.0f}."))
-            answer = self.learned("run.log")
-            self.assertEqual(answer["reserved_memory_high_bytes"], self.learned("")["reserved_memory_high_bytes"])
-            self.assertIn("the run needed more", " ".join(answer["warnings"]))
-            self.assertFalse({"peak_memory", "reserved_memory"} & set(self.imported("run.log")["measured"]))
+        self.write("run.log", failed.replace("40.00GiB(50", "30.00GiB(38"))
+        answer = self.learned("run.log")
+        self.assertEqual(answer["reserved_memory_high_bytes"], self.learned("")["reserved_memory_high_bytes"])
+        self.assertIn("the run needed more", " ".join(answer["warnings"]))
+        self.assertFalse({"peak_memory", "reserved_memory"} & set(self.imported("run.log")["measured"]))
+
+    def test_the_peak_of_a_run_that_ran_out_of_memory_does_not_lower_the_interval(self) -> None:
+        self.write("run.json", RUN)
+        blind, gib = self.learned(""), 1.05 * self.learned("", "run.json")["reserved_memory_bytes"] / 2**30
+        log = titan_log(0.6).replace("40.00GiB(50.", f"{gib:.2f}GiB({gib / 0.8:.0f}.")
+        self.write("run.log", log)
+        self.assertLess(self.learned("run.log")["reserved_memory_high_bytes"], blind["reserved_memory_high_bytes"])
+        self.write("run.log", log + "torch.OutOfMemoryError: CUDA out of memory.\n")
+        self.stepcast("predict target.json --measured run.log -o saved.json")
+        for answer in self.learned("run.log"), self.learned("", "saved.json"):
+            self.assertGreater(answer["reserved_memory_bytes"], blind["reserved_memory_bytes"])
+            self.assertEqual(answer["reserved_memory_high_bytes"], blind["reserved_memory_high_bytes"])
 
     def test_a_repeated_step_time_does_not_hide_a_larger_peak(self) -> None:
         for name, peak in ("small", "40 GiB"), ("large", "60 GiB"):

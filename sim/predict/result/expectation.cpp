@@ -99,18 +99,16 @@ double memory_ratio_of(const Published& measured, const Report& report) {
   const double ratio =
       is_peak ? measured.peak_memory / comparable_memory(report, measured.memory_kind)
               : measured.reserved_memory / comparable_memory(report, MemoryKind::kReserved);
-  if (!measured.out_of_memory) return ratio;
-  // The run needed more than its peak. Inside the interval, that peak would lower the upper end.
-  Regime regime = report.facts->regime;
-  regime.transient_memory = report.memory[report.fullest_stage].transient_share();
-  return ratio > memory_correction(regime, {}).range.back() ? ratio : 0;
+  // A run that ran out of memory needed more than its peak, so it must not lower a prediction.
+  return measured.out_of_memory && ratio <= 1 ? 0 : ratio;
 }
 
 Observation observation_of(std::string name, const Scenario& scenario, const Report& report) {
   const Published& measured = scenario.published;
   Observation run{.name = std::move(name),
                   .regime = report.regime,
-                  .memory_ratio = memory_ratio_of(measured, report)};
+                  .memory_ratio = memory_ratio_of(measured, report),
+                  .out_of_memory = measured.out_of_memory};
   if (measured.step_time == Seconds(0) || report.loader_time > report.busy_time) return run;
   run.time_ratio = measured.step_time / report.step_time;
   run.tokens_per_gpu_s = report.facts->tokens / measured.step_time.value() / run.regime.gpus;
