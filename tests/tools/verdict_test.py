@@ -311,11 +311,9 @@ class ExitCodes(Case):
 
     def test_a_failure_is_saved_or_named(self) -> None:
         save = "predict job.json --measured oom -o saved.json"
-        for flags in "", "--set measured.out_of_memory=true":
-            self.assertNotIn("does not record", self.stepcast(f"{save} {flags}").stderr)
-            self.assertIn("ran out of memory", self.stepcast("memory saved.json").stdout)
-        self.assertIn("does not record", self.stepcast(f"{save} --set measured.step_time={self.time}s").stderr)
-        self.assertIn("step_time", (self.folder / "saved.json").read_text())
+        self.assertIn("measured.out_of_memory=true", self.stepcast(save).stderr)
+        self.assertNotIn("does not record", self.stepcast(f"{save} --set measured.out_of_memory=true").stderr)
+        self.assertIn("ran out of memory", self.stepcast("memory saved.json").stdout)
 
     def test_a_saved_peak_of_unknown_kind_gets_one_warning(self) -> None:
         notes = self.stepcast("predict job.json --measured 20GiB -o saved.json --json").stderr

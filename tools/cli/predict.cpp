@@ -155,21 +155,15 @@ OutputArguments outputs_after_check(const OutputArguments& asked, int code) {
   return outputs;
 }
 
-/// Returns `job` with the record that one of its `runs` ran out of memory. Warns instead if that
-/// would replace the job's `stated` figures.
-Workload with_failure(const Workload& job, const Published& stated,
-                      std::span<const Assessment> runs) {
-  const auto failed = std::ranges::find_if(
-      runs, [](const Assessment& one) { return one.verdict.out_of_memory && one.run->is_of_job; });
-  if (failed == runs.end() || stated.out_of_memory) return job;
-  if (stated.source.empty()) return job.with({"measured.out_of_memory=true"});
-  print_note(warning_note("failure_not_saved",
-                          failed->run->name +
-                              ": the saved scenario does not record that it ran out of memory, and "
-                              "may be predicted to fit; add --set measured.out_of_memory=true, and "
-                              "remove any measured.step_time",
-                          {{"file", failed->run->name}}));
-  return job;
+void warn_if_failure_is_not_saved(std::span<const Assessment> runs, const Published& saved) {
+  for (const Assessment& one : runs)
+    if (one.verdict.out_of_memory && one.run->is_of_job && !saved.out_of_memory)
+      print_note(warning_note("failure_not_saved",
+                              one.run->name +
+                                  ": the saved scenario does not record that it ran out of memory, "
+                                  "and may be predicted to fit; add --set "
+                                  "measured.out_of_memory=true, and remove any measured.step_time",
+                              {{"file", one.run->name}}));
 }
 
 /// Freeing a job's programs takes time, so that is left to a worker's next prediction or to the
@@ -285,7 +279,8 @@ int predict_step(const PredictArguments& arguments, const Workload& workload,
         step_document(arguments, scenario, report, shown, more, flags, source.has_searched_plan),
         source.notes));
   }
-  outputs.save(outputs.output.empty() ? job : with_failure(job, even.published, runs), launch);
+  if (!outputs.output.empty()) warn_if_failure_is_not_saved(runs, scenario.published);
+  outputs.save(job, launch);
   return code;
 }
 
