@@ -468,6 +468,8 @@ TEST(PriceLists, APackageOfGpuHoursIsDivided) {
 TEST(PriceLists, ARackOrAVolumeTierIsNoPackage) {
   for (const auto& [sheet, plain] :
        QuoteCases{{"$/72 GPUs/hr\nGB200 NVL72,300", "Price per 72 GPUs per hour\nGB200 NVL72,300"},
+                  {"Price per 72-GPU hour\nGB200 NVL72,300",
+                   "Price per 72 GPUs per hour\nGB200 NVL72,300"},
                   {"$/GPU/hr (over 1000 GPU hours)\nH100,2", "$/GPU/hr\nH100,2"},
                   {"Price\nH100,$2/hr for 500 GPU hours", "Price\nH100,$2/hr"},
                   {"Price\nH100,$2/GPU/hr for 500 GPU hours", "$/GPU/hr\nH100,2"}})
@@ -495,6 +497,8 @@ TEST(PriceLists, NegationsFactorsAndHeadingsEqualTheirPlainForms) {
            {"GPUs\nH100,16,<=512", "GPUs\nH100,16,up to 512"},
            {"Term\nH100,16,on demand (billed monthly; no minimum)", "Term\nH100,16,on demand"},
            {"Term\nH100,16,on demand (1 hour minimum; paid monthly)", "Term\nH100,16,on demand"},
+           {"Term\nH100,16,on demand; billed monthly; minimum 8 GPUs", "Term\nH100,16,on demand"},
+           {"Term\nH100,16,on demand; hourly minimum; billed monthly", "Term\nH100,16,on demand"},
            {"Term\nH100,16,annual (billed monthly)", "Term\nH100,16,1 year"},
            {"Notes\nH100,16,1-year term not cancellable", "Term\nH100,16,1 year"},
            {"Surcharge per node hour\nH100,16,$4", "Term\nH100,16,on demand"},

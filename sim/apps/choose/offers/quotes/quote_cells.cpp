@@ -315,9 +315,12 @@ QuotedTerm read_term(const QuoteWords& given, double unit_hours) {
       !has_word(words, "no none") && quoted.billing_hours <= 1)
     quoted.term = Term::kReserved;
   // In "on demand (monthly minimum)", the period is a commitment, and not only that of the bills.
-  if ((quoted.term == Term::kOnDemand || quoted.term == Term::kSpot) && quoted.hours == 0 &&
-      has_word(words, "minimum commit* contract") && !has_word(words, "no none"))
-    quoted.hours = quoted.billing_hours;
+  if ((quoted.term == Term::kOnDemand || quoted.term == Term::kSpot) && quoted.hours == 0)
+    for (std::size_t i = 1; i + 1 < words.size(); ++i)
+      if (is_listed(words[i + 1], "minimum commit* contract") &&
+          !is_listed(words[i - 1], "bill* paid") &&
+          (i + 2 == words.size() || !begins_with_digit(words[i + 2])))
+        quoted.hours = std::max(quoted.hours, hours_in_period(words[i]));
   // A minimum of one hour or less is ordinary hourly billing, not a commitment.
   if (quoted.hours > 0 && quoted.hours <= 1 && quoted.term == Term::kReserved) quoted.term = {};
   if (quoted.hours <= 1) quoted.hours = 0;
@@ -340,11 +343,11 @@ PriceUnit read_price_unit(const QuoteWords& given) {
     const bool follows_per = i > 0 && words[i - 1] == "per";
     const bool is_minimum = !follows_per && begins_minimum(words, i);
     if (const auto number = number_in_term(word); number && is_listed(next, "gpu gpus x")) {
-      // "100 GPU hours" is a package, unlike the rack of "$/72 GPUs/hr". After another unit, as in
+      // "100 GPU hours" is a package, unlike the rack of "$/72-GPU hour". After another unit, as in
       // "$2/hr for 500 GPU hours", it is a volume tier.
-      const bool counts_hours = *number > 16 && i + 2 < words.size() &&
-                                hours_in_unit(words[i + 2]) == 1 &&
-                                (next == "gpu" || is_listed(words[i + 2], "hours hrs"));
+      const bool counts_hours =
+          *number > 16 && i + 2 < words.size() && hours_in_unit(words[i + 2]) == 1 &&
+          (is_listed(words[i + 2], "hours hrs") || std::fmod(*number, 50) == 0);
       const bool is_tier = counts_hours && !follows_per && (is_per_gpu || unit.hours > 0);
       if ((is_minimum && *number > 1) || is_tier)
         unit.rest.insert(unit.rest.end(), {word, "gpus"});

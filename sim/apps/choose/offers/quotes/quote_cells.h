@@ -65,7 +65,8 @@ struct QuotedTerm {
   /// Returns whether the billing period, such as "annual", contradicts a commitment of `length`
   /// hours. Monthly bills suit any length, and a quarter may have 12 weeks.
   bool bills_beyond(double length) const {
-    return billing_hours > length + 8 * 24 && billing_hours > kHoursPerQuotedMonth;
+    return billing_hours > 1.05 * length && billing_hours > length + 8 * 24 &&
+           billing_hours > kHoursPerQuotedMonth;
   }
 };
 
