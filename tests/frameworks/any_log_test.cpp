@@ -513,11 +513,14 @@ TEST(AnyLog, ALossThatStaysNullOrAPerplexityThatStaysNanFailsTheRun) {
 TEST(AnyLog, PlaceholdersAfterTheLastLossFailNoRun) {
   const std::string start = expanded_reports(R"({"step": $n(10), "loss": 3.1, "step_time": 2.01})"
                                              "\n");
-  for (const std::string line : {R"({"step": $n(10,300), "loss": null, "eval_loss": 3.2})",
-                                 R"({"step": $n(10,300), "loss": null, "split": "val", "f1": 0.5})",
-                                 R"({"step": $n(50), "loss": null, "accuracy": 0.5})",
-                                 R"({"step": 301, "loss": null, "accuracy": 0.$n(1)})",
-                                 R"({"step": $n(10,300), "best_ppl": NaN, "lr": 0.1})"})
+  for (const std::string line :
+       {R"({"step": $n(10,300), "loss": null, "eval_loss": 3.2})",
+        R"({"step": $n(10,300), "loss": null, "split": "val", "f1": 0.5})",
+        R"({"step": $n(50), "loss": null, "accuracy": 0.5})",
+        R"({"step": 301, "loss": null, "accuracy": 0.$n(1)})",
+        R"({"step": $n(10,300), "loss": null, "step_time": null, "mmlu": 0.5})",
+        R"({"step": $n(10,300), "event": "upload", "loss": null, "size": 5})",
+        R"({"step": $n(10,300), "best_ppl": NaN, "lr": 0.1})"})
     EXPECT_EQ(warning_codes(measured_text(start + expanded_reports(line + '\n', 1, 5))), "")
         << line;
 }

@@ -98,6 +98,13 @@ std::string_view take_last_name(std::string_view& text) {
   return name;
 }
 
+/// Returns whether the `qualifier` of a loss names an evaluation. "Valid tokens" are no such thing.
+bool names_evaluation(std::string_view qualifier) {
+  const std::vector<std::string> words = name_words(qualifier);
+  return has_listed_word(words, "val valset validation eval* dev test* best") ||
+         (has_listed_word(words, "valid") && has_listed_word(words, "set data* split"));
+}
+
 /// Like take_last_name(), but skips qualifiers, as in "loss (avg of 10 steps)" and "loss at step
 /// 10".
 std::string_view take_metric_name(std::string_view& text) {
@@ -105,8 +112,7 @@ std::string_view take_metric_name(std::string_view& text) {
   if (const std::size_t open = text.rfind('(');
       name.ends_with(')') && open != std::string_view::npos &&
       is_listed(text.substr(open + 1), "avg* mean* train*") &&
-      !has_listed_word(name_words(std::string(text.substr(open)) + std::string(name)),
-                       "val validation eval* dev test best")) {
+      !names_evaluation(std::string(text.substr(open)) + std::string(name))) {
     text = text.substr(0, open);
     name = take_last_name(text);
   }
@@ -194,15 +200,21 @@ void LogEnding::check_losses(std::string_view text, std::int64_t line) {
 void LogEnding::check_missing_loss(const LogRecord& record, const RecordPlace& place) {
   const auto step =
       place.counter ? std::pair(place.epoch, record.fields[*place.counter].value) : gap_.last_step;
-  // In "ppl nan lr 0.1", all three words become the name of the number.
-  if (std::ranges::any_of(record.fields, [](const LogField& field) {
-        return field.meaning->role == FieldRole::kLoss &&
-               !has_any_phrase(field.meaning->key, {"nan", "null", "scale"});
-      })) {
+  const auto has_number = [&](FieldRole role) {
+    // In "ppl nan lr 0.1", all three words become the name of the number.
+    return std::ranges::any_of(record.fields, [&](const LogField& field) {
+      return field.meaning->role == role &&
+             (role != FieldRole::kLoss ||
+              !has_any_phrase(field.meaning->key, {"nan", "null", "scale"}));
+    });
+  };
+  if (has_number(FieldRole::kLoss)) {
+    gap_.has_speed = has_number(FieldRole::kSpeed);
     gap_.longest_earlier = std::max(gap_.longest_earlier, std::exchange(gap_.steps, 0));
     if (std::exchange(gap_.last_step, step) != step) ++gap_.finite_steps;
   } else if (gap_.finite_steps >= kStepsOfTrend && step > gap_.last_step &&
              record.mentions != StepInterval::Kind::kEvaluation &&
+             (!gap_.has_speed || has_number(FieldRole::kSpeed)) &&
              names_missing_loss(record.text)) {
     gap_.last_step = step;
     if (gap_.steps++ == 0) gap_.first_line = record.line;

@@ -73,6 +73,7 @@ class LogEnding {
   struct LossGap {
     std::pair<double, double> last_step;  ///< an epoch and a count
     std::int64_t first_line = 0, steps = 0, longest_earlier = 0, finite_steps = 0;
+    bool has_speed = false;  ///< If the latest finite loss had a speed, other reports are no steps.
   };
 
   Sign sign_in(std::string_view text, bool has_metrics) const;

@@ -426,18 +426,19 @@ bool FieldScanner::add_listed_fields(std::string_view label, std::string_view& t
   const auto names_memory = [](std::string_view name) {
     return has_listed_word(name_words(name), "mem memory vram");
   };
-  if (names.size() != values.size() ||
-      !(take_suffix(label, meaning(label), rest).unit.is_speed() ||
-        (names_memory(label) && !names_memory(list) &&
-         has_listed_word(name_words(list), "peak"))) ||
+  if (names.size() != values.size()) return false;
+  const bool lists_speeds = take_suffix(label, meaning(label), rest).unit.is_speed();
+  if (!(lists_speeds || (names_memory(label) && !names_memory(list) &&
+                         has_listed_word(name_words(list), "peak"))) ||
       rest.empty())
     return false;
   const std::string unit(suffix.begin(), rest.begin());
   const std::size_t bracket =
       char_at(label, begin - 1) == '(' && char_at(label, begin + list.size()) == ')' ? 1 : 0;
   for (std::size_t i = 0; i < names.size(); ++i) {
-    // Beside a peak, "max" is the capacity.
-    if (names_memory(label) && lower_case(names[i]) == "max") continue;
+    // Any other size beside a peak, such as "max" or "cap", may be the capacity.
+    if (!lists_speeds && !has_listed_word(name_words(names[i]), "peak alloc* reserved cached"))
+      continue;
     const std::string value = values[i] + (is_ascii_letter(values[i].back()) ? "" : unit) + ' ';
     std::string name(label.substr(0, begin - bracket));
     if (!name.empty() && !name.ends_with(' ')) name += ' ';

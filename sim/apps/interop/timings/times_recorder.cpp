@@ -34,15 +34,15 @@ bool is_other_fraction(const std::vector<LogField>& fields, std::size_t i) {
 }
 
 /// Returns whether a line says that a step has run here, as "after the first step" does.
-bool follows_step(std::string_view text, bool has_counter) {
+bool follows_step(std::string_view text) {
   // Splitting is slow, and every report of a long log may have a memory size.
   const std::string lower = lower_case(text);
-  if (!has_counter && !text_after(lower, "step") && !text_after(lower, "iter") &&
-      !text_after(lower, "warmup"))
+  if (!text_after(lower, "step") && !text_after(lower, "iter") && !text_after(lower, "warmup"))
     return false;
   const std::vector<std::string> words = name_words(text);
-  return (has_counter || has_listed_word(words, "step steps iter iters iteration* warmup")) &&
-         !has_listed_word(words, "before loaded loading resum* restor* checkpoint ckpt");
+  // A peak of the start-up would lower predictions, so a doubtful line is not read.
+  return has_listed_word(words, "step steps iter iters iteration* warmup") &&
+         !has_listed_word(words, "before load* resum* restor* checkpoint* ckpt");
 }
 
 /// Returns the index of the field that most surely counts steps.
@@ -518,8 +518,7 @@ void TimesRecorder::note_peaks(std::string_view text) {
       return known.meaning.id == field.meaning->id &&
              known.meaning.unit.scale == field.meaning->unit.scale;
     });
-    const bool names_step = (peak != times_.peaks.end() && peak->names_step) ||
-                            follows_step(text, counter_in(scanned_.fields).has_value());
+    const bool names_step = (peak != times_.peaks.end() && peak->names_step) || follows_step(text);
     if (peak != times_.peaks.end())
       *peak = {std::move(peak->meaning), std::max(peak->value, field.value), line_, names_step};
     else if (times_.peaks.size() < kMaxPeaks)
