@@ -360,6 +360,7 @@ TEST(PriceLists, OtherCurrenciesScalesAndAbsurdPricesAreRefused) {
                   {"GPU,Price,Term\nH100,2,on demand (monthly minimum)", "is a commitment"},
                   {"GPU,Price,Term\nH100,2,spot with a weekly commitment", "is a commitment"},
                   {"GPU,Price,Term,Billing\nH100,2,11 months,annual", "contradicts"},
+                  {"GPU,Price\nH100,$2/hr for 500 GPU hours", "is not one price"},
                   {"Canadian dollars\nGPU,Price\nH100,$2", "as line 1"},
                   {"GPU,Price per 1000 GPU hours\nH100,2", "times the shipped price"},
                   {"GPU,Price (USD mn)\nH100,4.5", "scaled by \"mn\""},
@@ -471,7 +472,6 @@ TEST(PriceLists, ARackOrAVolumeTierIsNoPackage) {
                   {"Price per 72-GPU hour\nGB200 NVL72,300",
                    "Price per 72 GPUs per hour\nGB200 NVL72,300"},
                   {"$/GPU/hr (over 1000 GPU hours)\nH100,2", "$/GPU/hr\nH100,2"},
-                  {"Price\nH100,$2/hr for 500 GPU hours", "Price\nH100,$2/hr"},
                   {"Price\nH100,$2/GPU/hr for 500 GPU hours", "$/GPU/hr\nH100,2"}})
     EXPECT_EQ(outcome_of_sheet(std::string("GPU,") + sheet).offers,
               outcome_of_sheet(std::string("GPU,") + plain).offers)
