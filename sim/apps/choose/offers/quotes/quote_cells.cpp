@@ -316,10 +316,11 @@ QuotedTerm read_term(const QuoteWords& given, double unit_hours) {
     quoted.term = Term::kReserved;
   // In "on demand (monthly minimum)", the period is a commitment, and not only that of the bills.
   if ((quoted.term == Term::kOnDemand || quoted.term == Term::kSpot) && quoted.hours == 0)
-    for (std::size_t i = 1; i + 1 < words.size(); ++i)
+    for (std::size_t i = 0; i + 1 < words.size(); ++i)
       if (is_listed(words[i + 1], "minimum commit* contract") &&
-          !is_listed(words[i - 1], "bill* paid") &&
-          (i + 2 == words.size() || !begins_with_digit(words[i + 2])))
+          (i == 0 || !is_listed(words[i - 1], "bill* paid invoiced charged per")) &&
+          (i + 2 == words.size() ||
+           !(begins_with_digit(words[i + 2]) || is_listed(words[i + 2], "none free"))))
         quoted.hours = std::max(quoted.hours, hours_in_period(words[i]));
   // A minimum of one hour or less is ordinary hourly billing, not a commitment.
   if (quoted.hours > 0 && quoted.hours <= 1 && quoted.term == Term::kReserved) quoted.term = {};
@@ -343,12 +344,13 @@ PriceUnit read_price_unit(const QuoteWords& given) {
     const bool follows_per = i > 0 && words[i - 1] == "per";
     const bool is_minimum = !follows_per && begins_minimum(words, i);
     if (const auto number = number_in_term(word); number && is_listed(next, "gpu gpus x")) {
-      // "100 GPU hours" is a package, unlike the rack of "$/72-GPU hour". After another unit, as in
-      // "$2/hr for 500 GPU hours", it is a volume tier.
+      // "100 GPU hours" is a package, unlike the rack of "$/72-GPU hour". After an hourly unit, as
+      // in "$2/GPU/hr for 500 GPU hours", it is a volume tier.
       const bool counts_hours =
           *number > 16 && i + 2 < words.size() && hours_in_unit(words[i + 2]) == 1 &&
           (is_listed(words[i + 2], "hours hrs") || std::fmod(*number, 50) == 0);
-      const bool is_tier = counts_hours && !follows_per && (is_per_gpu || unit.hours > 0);
+      const bool is_tier =
+          counts_hours && !follows_per && (is_per_gpu || (unit.hours > 0 && unit.hours <= 1));
       if ((is_minimum && *number > 1) || is_tier)
         unit.rest.insert(unit.rest.end(), {word, "gpus"});
       else if (counts_hours)
