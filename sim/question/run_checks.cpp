@@ -117,6 +117,7 @@ void drop_repeated_runs(std::vector<CheckedRun>& runs, Notes& notes) {
     }
     CheckedRun& same = kept[first->second];
     if (run.observation.memory_ratio > same.observation.memory_ratio) std::swap(same, run);
+    same.observation.out_of_memory |= run.observation.out_of_memory;
     notes.leave_out("repeated_run",
                     run.file + ": repeats the run of " + same.file +
                         ", so it does not correct the prediction again",

@@ -172,7 +172,8 @@ class Checks(Case):
         self.assertLess(self.learned("run.log")["reserved_memory_high_bytes"], blind["reserved_memory_high_bytes"])
         self.write("run.log", log + "torch.OutOfMemoryError: CUDA out of memory.\n")
         self.stepcast("predict target.json --measured run.log -o saved.json")
-        for answer in self.learned("run.log"), self.learned("", "saved.json"):
+        self.write("imported.json", self.imported("run.log"))
+        for answer in self.learned("run.log"), self.learned("", "saved.json"), self.learned("imported.json run.log"):
             self.assertGreater(answer["reserved_memory_bytes"], blind["reserved_memory_bytes"])
             self.assertEqual(answer["reserved_memory_high_bytes"], blind["reserved_memory_high_bytes"])
 
