@@ -491,6 +491,7 @@ TEST(AnyLog, ALossThatStaysNullOrAPerplexityThatStaysNanFailsTheRun) {
        {std::pair(R"({"step": $n(1), "loss": @, "step_time": 2.01})", "null"),
         {R"({"step": $n(1), "loss": @, "loss_scale": 1024, "step_time": 2.01})", "null"},
         {"Step $n(1)/1000; acc: 0.0; ppl: @; step_time 2.01s", "nan"},
+        {"step $n(1) ppl @ s/it 2.01", "nan"},
         {"step $n(1) step_time 2.01s train_ppl @ lr 0.001", "-nan"}}) {
     const auto steps = [line = std::string(format) + '\n'](const char* value, int first, int last) {
       return expanded_reports(std::string(line).replace(line.find('@'), 1, value), first, last);
@@ -519,6 +520,7 @@ TEST(AnyLog, PlaceholdersAfterTheLastLossFailNoRun) {
         R"({"step": $n(50), "loss": null, "accuracy": 0.5})",
         R"({"step": 301, "loss": null, "accuracy": 0.$n(1)})",
         R"({"step": $n(10,300), "loss": null, "step_time": null, "mmlu": 0.5})",
+        R"({"step": $n(10,300), "loss": null, "mmlu": 0.5, "_runtime": $n(9,700)})",
         R"({"step": $n(10,300), "event": "upload", "loss": null, "size": 5})",
         R"({"step": $n(10,300), "best_ppl": NaN, "lr": 0.1})"})
     EXPECT_EQ(warning_codes(measured_text(start + expanded_reports(line + '\n', 1, 5))), "")

@@ -200,21 +200,21 @@ void LogEnding::check_losses(std::string_view text, std::int64_t line) {
 void LogEnding::check_missing_loss(const LogRecord& record, const RecordPlace& place) {
   const auto step =
       place.counter ? std::pair(place.epoch, record.fields[*place.counter].value) : gap_.last_step;
-  const auto has_number = [&](FieldRole role) {
-    // In "ppl nan lr 0.1", all three words become the name of the number.
-    return std::ranges::any_of(record.fields, [&](const LogField& field) {
-      return field.meaning->role == role &&
-             (role != FieldRole::kLoss ||
-              !has_any_phrase(field.meaning->key, {"nan", "null", "scale"}));
-    });
-  };
-  if (has_number(FieldRole::kLoss)) {
-    gap_.has_speed = has_number(FieldRole::kSpeed);
+  bool has_loss = false, has_speed = false;
+  for (const LogField& field : record.fields) {
+    const FieldMeaning& meaning = *field.meaning;
+    const bool is_loss = meaning.role == FieldRole::kLoss;
+    // In "ppl nan tok/s 900", all three words become the name of the number, and may hide a speed.
+    has_loss |= is_loss && !has_any_phrase(meaning.key, {"nan", "null", "scale"});
+    has_speed |= is_loss ? has_any_phrase(meaning.key, {"nan"})
+                         : meaning.role == FieldRole::kSpeed && !meaning.may_be_clock;
+  }
+  if (has_loss) {
+    gap_.has_speed = has_speed;
     gap_.longest_earlier = std::max(gap_.longest_earlier, std::exchange(gap_.steps, 0));
     if (std::exchange(gap_.last_step, step) != step) ++gap_.finite_steps;
   } else if (gap_.finite_steps >= kStepsOfTrend && step > gap_.last_step &&
-             record.mentions != StepInterval::Kind::kEvaluation &&
-             (!gap_.has_speed || has_number(FieldRole::kSpeed)) &&
+             record.mentions != StepInterval::Kind::kEvaluation && (!gap_.has_speed || has_speed) &&
              names_missing_loss(record.text)) {
     gap_.last_step = step;
     if (gap_.steps++ == 0) gap_.first_line = record.line;

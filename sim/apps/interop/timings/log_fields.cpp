@@ -442,6 +442,9 @@ bool FieldScanner::add_listed_fields(std::string_view label, std::string_view& t
     const std::string value = values[i] + (is_ascii_letter(values[i].back()) ? "" : unit) + ' ';
     std::string name(label.substr(0, begin - bracket));
     if (!name.empty() && !name.ends_with(' ')) name += ' ';
+    // The peak of "peak/alloc" is that of the allocated memory.
+    if (lower_case(names[i]) == "peak" && has_listed_word(name_words(list), "alloc*"))
+      name += "allocated ";
     name.append(names[i]).append(label.substr(begin + list.size() + bracket));
     std::string_view field = value;
     add_field(name, /*is_negative=*/false, field, record);
