@@ -200,22 +200,24 @@ void LogEnding::check_losses(std::string_view text, std::int64_t line) {
 void LogEnding::check_missing_loss(const LogRecord& record, const RecordPlace& place) {
   const auto step =
       place.counter ? std::pair(place.epoch, record.fields[*place.counter].value) : gap_.last_step;
-  bool has_loss = false, has_speed = false;
+  bool has_loss = false;
+  std::size_t timers = 0;
   for (const LogField& field : record.fields) {
     const FieldMeaning& meaning = *field.meaning;
     const bool is_loss = meaning.role == FieldRole::kLoss;
     // In "ppl nan tok/s 900", all three words become the name of the number, and may hide a speed.
     has_loss |= is_loss && !has_any_phrase(meaning.key, {"nan", "null", "scale"});
-    has_speed |= is_loss ? has_any_phrase(meaning.key, {"nan"})
-                         : meaning.role == FieldRole::kSpeed && !meaning.may_be_clock;
+    if (is_loss ? has_any_phrase(meaning.key, {"nan"}) : meaning.role == FieldRole::kSpeed)
+      ++timers;
   }
   if (has_loss) {
-    gap_.has_speed = has_speed;
+    gap_.timers = timers;
+    gap_.numbers = record.fields.size();
     gap_.longest_earlier = std::max(gap_.longest_earlier, std::exchange(gap_.steps, 0));
     if (std::exchange(gap_.last_step, step) != step) ++gap_.finite_steps;
   } else if (gap_.finite_steps >= kStepsOfTrend && step > gap_.last_step &&
-             record.mentions != StepInterval::Kind::kEvaluation && (!gap_.has_speed || has_speed) &&
-             names_missing_loss(record.text)) {
+             record.mentions != StepInterval::Kind::kEvaluation && timers >= gap_.timers &&
+             record.fields.size() < gap_.numbers && names_missing_loss(record.text)) {
     gap_.last_step = step;
     if (gap_.steps++ == 0) gap_.first_line = record.line;
   }

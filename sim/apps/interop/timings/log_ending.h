@@ -73,7 +73,9 @@ class LogEnding {
   struct LossGap {
     std::pair<double, double> last_step;  ///< an epoch and a count
     std::int64_t first_line = 0, steps = 0, longest_earlier = 0, finite_steps = 0;
-    bool has_speed = false;  ///< If the latest finite loss had a speed, other reports are no steps.
+    /// The counts of fields beside the latest finite loss. A later step has all of its timers and
+    /// fewer numbers, unlike the report of an evaluation or a checkpoint.
+    std::size_t timers = 0, numbers = 0;
   };
 
   Sign sign_in(std::string_view text, bool has_metrics) const;

@@ -443,7 +443,8 @@ bool FieldScanner::add_listed_fields(std::string_view label, std::string_view& t
     std::string name(label.substr(0, begin - bracket));
     if (!name.empty() && !name.ends_with(' ')) name += ' ';
     // The peak of "peak/alloc" is that of the allocated memory.
-    if (lower_case(names[i]) == "peak" && has_listed_word(name_words(list), "alloc*"))
+    if (lower_case(names[i]) == "peak" && i + 1 < names.size() &&
+        is_listed(lower_case(names[i + 1]), "alloc allocated"))
       name += "allocated ";
     name.append(names[i]).append(label.substr(begin + list.size() + bracket));
     std::string_view field = value;
