@@ -246,7 +246,9 @@ const FieldMeaning& FieldScanner::meaning(std::string_view label, std::string_vi
 
 const FieldMeaning& FieldScanner::take_suffix(std::string_view label, const FieldMeaning& named,
                                               std::string_view& text) {
-  if (has_spaced_multiplier(text, named)) text.remove_prefix(1);
+  if (has_spaced_multiplier(text, named) ||
+      (named.role == FieldRole::kMemory && text.starts_with(" %")))
+    text.remove_prefix(1);
   std::size_t attached = end_of_unit(text, 0);
   // In "epoch=0/step=10", the slash separates two fields.
   if (text.starts_with('/') && !meaning(label, text.substr(0, attached)).unit.is_speed())
