@@ -526,8 +526,9 @@ TEST(AnyLog, PlaceholdersAfterTheLastLossFailNoRun) {
     EXPECT_EQ(warning_codes(measured_text(start + expanded_reports(line + '\n', 1, 5))), "")
         << line;
   // The only timer may be a clock, which other reports have too.
-  const std::string steps = expanded_reports(R"({"step": $n(1), "loss": 3.1, "_runtime": $n(2)})"
-                                             "\n");
+  const std::string steps =
+      expanded_reports(R"({"step": $n(1), "loss": 3.1, "lr": 0.1, "_runtime": $n(2)})"
+                       "\n");
   for (const std::string line : {R"({"step": $n(1), "loss": null, "mmlu": 0.5, "_runtime": $n(2)})",
                                  R"({"step": $n(1), "loss": null, "event": "upload"})"})
     EXPECT_EQ(warning_codes(measured_text(steps + expanded_reports(line + '\n', 31, 35))), "")

@@ -210,14 +210,19 @@ void LogEnding::check_missing_loss(const LogRecord& record, const RecordPlace& p
     if (is_loss ? has_any_phrase(meaning.key, {"nan"}) : meaning.role == FieldRole::kSpeed)
       ++timers;
   }
+  const auto is_of_step = [&](const LogField& field) {
+    return std::ranges::count(gap_.fields, field.meaning->id) > 0 ||
+           has_any_phrase(field.meaning->key, {"nan", "null"});
+  };
   if (has_loss) {
     gap_.timers = timers;
-    gap_.numbers = record.fields.size();
+    gap_.fields.clear();
+    for (const LogField& field : record.fields) gap_.fields.push_back(field.meaning->id);
     gap_.longest_earlier = std::max(gap_.longest_earlier, std::exchange(gap_.steps, 0));
     if (std::exchange(gap_.last_step, step) != step) ++gap_.finite_steps;
   } else if (gap_.finite_steps >= kStepsOfTrend && step > gap_.last_step &&
              record.mentions != StepInterval::Kind::kEvaluation && timers >= gap_.timers &&
-             record.fields.size() < gap_.numbers && names_missing_loss(record.text)) {
+             std::ranges::all_of(record.fields, is_of_step) && names_missing_loss(record.text)) {
     gap_.last_step = step;
     if (gap_.steps++ == 0) gap_.first_line = record.line;
   }

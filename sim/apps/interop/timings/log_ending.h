@@ -10,6 +10,7 @@
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "sim/apps/interop/timings/record_series.h"
 #include "sim/base/messages/note.h"
@@ -73,9 +74,10 @@ class LogEnding {
   struct LossGap {
     std::pair<double, double> last_step;  ///< an epoch and a count
     std::int64_t first_line = 0, steps = 0, longest_earlier = 0, finite_steps = 0;
-    /// The counts of fields beside the latest finite loss. A later step has all of its timers and
-    /// fewer numbers, unlike the report of an evaluation or a checkpoint.
-    std::size_t timers = 0, numbers = 0;
+    /// The timers and the fields of the latest report with a finite loss. A later step has as many
+    /// timers and no new field, unlike the report of an evaluation or a checkpoint.
+    std::size_t timers = 0;
+    std::vector<decltype(FieldMeaning::id)> fields;
   };
 
   Sign sign_in(std::string_view text, bool has_metrics) const;
