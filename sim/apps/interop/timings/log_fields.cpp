@@ -438,8 +438,10 @@ bool FieldScanner::add_listed_fields(std::string_view label, std::string_view& t
   const std::size_t bracket =
       char_at(label, begin - 1) == '(' && char_at(label, begin + list.size()) == ')' ? 1 : 0;
   for (std::size_t i = 0; i < names.size(); ++i) {
-    // Any other size beside a peak, such as "max" or "cap", may be the capacity.
-    if (!lists_speeds && !has_listed_word(name_words(names[i]), "peak alloc* reserved cached"))
+    // Beside a peak, "alloc" alone is the current size, and "max" or "cap" may be the capacity.
+    if (const auto words = name_words(names[i]);
+        !lists_speeds && !has_listed_word(words, "peak reserved cached") &&
+        !(has_listed_word(words, "max") && has_listed_word(words, "alloc*")))
       continue;
     const std::string value = values[i] + (is_ascii_letter(values[i].back()) ? "" : unit) + ' ';
     std::string name(label.substr(0, begin - bracket));
