@@ -492,6 +492,8 @@ TEST(AnyLog, ALossThatStaysNullOrAPerplexityThatStaysNanFailsTheRun) {
         {R"({"step": $n(1), "loss": @, "loss_scale": 1024, "step_time": 2.01})", "null"},
         {"Step $n(1)/1000; acc: 0.0; ppl: @; step_time 2.01s", "nan"},
         {"step $n(1) ppl @ s/it 2.01", "nan"},
+        {"step $n(1) step_time=2.01s ppl=@ lr=0.001", "nan gnorm=inf"},
+        {R"({"step": $n(1), "loss": @, "step_time": 2.01})", R"(null, "skipped_steps": 1)"},
         {"step $n(1) step_time 2.01s train_ppl @ lr 0.001", "-nan"}}) {
     const auto steps = [line = std::string(format) + '\n'](const char* value, int first, int last) {
       return expanded_reports(std::string(line).replace(line.find('@'), 1, value), first, last);
@@ -529,8 +531,11 @@ TEST(AnyLog, PlaceholdersAfterTheLastLossFailNoRun) {
   const std::string steps =
       expanded_reports(R"({"step": $n(1), "loss": 3.1, "lr": 0.1, "_runtime": $n(2)})"
                        "\n");
-  for (const std::string line : {R"({"step": $n(1), "loss": null, "mmlu": 0.5, "_runtime": $n(2)})",
-                                 R"({"step": $n(1), "loss": null, "event": "upload"})"})
+  for (const std::string line :
+       {R"({"step": $n(1), "loss": null, "mmlu": 0.5, "_runtime": $n(2)})",
+        R"({"step": $n(1), "loss": null, "finance": 5, "_runtime": $n(2)})",
+        "step=$n(1) loss=null mmlu=0.5 _runtime=$n(2)",
+        R"({"step": $n(1), "loss": null, "event": "upload"})"})
     EXPECT_EQ(warning_codes(measured_text(steps + expanded_reports(line + '\n', 31, 35))), "")
         << line;
 }

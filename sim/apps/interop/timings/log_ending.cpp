@@ -200,7 +200,7 @@ void LogEnding::check_losses(std::string_view text, std::int64_t line) {
 void LogEnding::check_missing_loss(const LogRecord& record, const RecordPlace& place) {
   const auto step =
       place.counter ? std::pair(place.epoch, record.fields[*place.counter].value) : gap_.last_step;
-  bool has_loss = false;
+  bool has_loss = false, has_step_timer = false;
   std::size_t timers = 0;
   for (const LogField& field : record.fields) {
     const FieldMeaning& meaning = *field.meaning;
@@ -209,20 +209,25 @@ void LogEnding::check_missing_loss(const LogRecord& record, const RecordPlace& p
     has_loss |= is_loss && !has_any_phrase(meaning.key, {"nan", "null", "scale"});
     if (is_loss ? has_any_phrase(meaning.key, {"nan"}) : meaning.role == FieldRole::kSpeed)
       ++timers;
+    has_step_timer |= meaning.role == FieldRole::kSpeed && !meaning.may_be_clock &&
+                      meaning.clarity == FieldMeaning::Clarity::kPerStep;
   }
-  const auto is_of_step = [&](const LogField& field) {
-    return std::ranges::count(gap_.fields, field.meaning->id) > 0 ||
-           has_any_phrase(field.meaning->key, {"nan", "null"});
+  const auto is_known = [&](const LogField& field) {
+    std::vector<std::string> words = name_words(field.meaning->key);
+    const auto is_value = [](const std::string& word) { return is_listed(word, "nan null inf"); };
+    words.erase(words.begin(), std::find_if(words.rbegin(), words.rend(), is_value).base());
+    return std::ranges::count(gap_.keys, words, name_words) > 0;
   };
   if (has_loss) {
     gap_.timers = timers;
-    gap_.fields.clear();
-    for (const LogField& field : record.fields) gap_.fields.push_back(field.meaning->id);
+    gap_.keys.resize(record.fields.size());
+    for (std::size_t i = 0; i < gap_.keys.size(); ++i) gap_.keys[i] = record.fields[i].meaning->key;
     gap_.longest_earlier = std::max(gap_.longest_earlier, std::exchange(gap_.steps, 0));
     if (std::exchange(gap_.last_step, step) != step) ++gap_.finite_steps;
   } else if (gap_.finite_steps >= kStepsOfTrend && step > gap_.last_step &&
              record.mentions != StepInterval::Kind::kEvaluation && timers >= gap_.timers &&
-             std::ranges::all_of(record.fields, is_of_step) && names_missing_loss(record.text)) {
+             names_missing_loss(record.text) &&
+             (has_step_timer || std::ranges::all_of(record.fields, is_known))) {
     gap_.last_step = step;
     if (gap_.steps++ == 0) gap_.first_line = record.line;
   }

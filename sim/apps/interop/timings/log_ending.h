@@ -75,9 +75,9 @@ class LogEnding {
     std::pair<double, double> last_step;  ///< an epoch and a count
     std::int64_t first_line = 0, steps = 0, longest_earlier = 0, finite_steps = 0;
     /// The timers and the fields of the latest report with a finite loss. A later step has as many
-    /// timers and no new field, unlike the report of an evaluation or a checkpoint.
+    /// timers, and a step time or no new field, unlike the report of an evaluation or a checkpoint.
     std::size_t timers = 0;
-    std::vector<decltype(FieldMeaning::id)> fields;
+    std::vector<std::string> keys;
   };
 
   Sign sign_in(std::string_view text, bool has_metrics) const;
