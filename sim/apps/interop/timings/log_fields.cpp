@@ -246,9 +246,16 @@ const FieldMeaning& FieldScanner::meaning(std::string_view label, std::string_vi
 
 const FieldMeaning& FieldScanner::take_suffix(std::string_view label, const FieldMeaning& named,
                                               std::string_view& text) {
-  if (has_spaced_multiplier(text, named) ||
-      (named.role == FieldRole::kMemory && text.starts_with(" %")))
-    text.remove_prefix(1);
+  if (named.role == FieldRole::kMemory && text.starts_with(' ')) {
+    // A percentage is no size, but "%mfu" is the name of the next number.
+    const std::size_t begin = std::min(text.find_first_not_of(' '), text.size());
+    const std::size_t end = end_of_unit(text, begin);
+    if (is_listed(text.substr(begin, end - begin), "% percent")) {
+      text.remove_prefix(end);
+      return meaning(label, "%");
+    }
+  }
+  if (has_spaced_multiplier(text, named)) text.remove_prefix(1);
   std::size_t attached = end_of_unit(text, 0);
   // In "epoch=0/step=10", the slash separates two fields.
   if (text.starts_with('/') && !meaning(label, text.substr(0, attached)).unit.is_speed())
@@ -437,11 +444,15 @@ bool FieldScanner::add_listed_fields(std::string_view label, std::string_view& t
   const std::string unit(suffix.begin(), rest.begin());
   const std::size_t bracket =
       char_at(label, begin - 1) == '(' && char_at(label, begin + list.size()) == ')' ? 1 : 0;
+  // The first name of "mem peak alloc/peak resv" starts before the list.
+  const std::string before = name_key(label.substr(0, begin));
+  const bool follows_peak = before.ends_with("peak") || before.ends_with("max");
   for (std::size_t i = 0; i < names.size(); ++i) {
     // Beside a peak, "alloc" alone is the current size, and "max" or "cap" may be the capacity.
-    if (const auto words = name_words(names[i]);
-        !lists_speeds && !has_listed_word(words, "peak reserved cached") &&
-        !(has_listed_word(words, "max") && has_listed_word(words, "alloc*")))
+    const auto words = name_words(names[i]);
+    const bool is_largest = has_listed_word(words, "max") || (i == 0 && follows_peak);
+    if (!lists_speeds && !has_listed_word(words, "peak reserved cached") &&
+        !(is_largest && has_listed_word(words, "alloc*")))
       continue;
     const std::string value = values[i] + (is_ascii_letter(values[i].back()) ? "" : unit) + ' ';
     std::string name(label.substr(0, begin - bracket));
