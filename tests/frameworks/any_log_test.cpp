@@ -492,6 +492,8 @@ TEST(AnyLog, ALossThatStaysNullOrAPerplexityThatStaysNanFailsTheRun) {
         {R"({"step": $n(1), "loss": @, "loss_scale": 1024, "step_time": 2.01})", "null"},
         {"Step $n(1)/1000; acc: 0.0; ppl: @; step_time 2.01s", "nan"},
         {"step $n(1) ppl @ s/it 2.01", "nan"},
+        {"step $n(1) ppl @ 2.01s/it", "nan"},
+        {R"({"step": $n(1), "loss": @, "time": 2.01, "found_inf": 0, "nan_count": 0})", "null"},
         {"step $n(1) step_time=2.01s ppl=@ lr=0.001", "nan gnorm=inf"},
         {R"({"step": $n(1), "loss": @, "step_time": 2.01})", R"(null, "skipped_steps": 1)"},
         {"step $n(1) step_time 2.01s train_ppl @ lr 0.001", "-nan"}}) {
@@ -523,6 +525,7 @@ TEST(AnyLog, PlaceholdersAfterTheLastLossFailNoRun) {
         R"({"step": 301, "loss": null, "accuracy": 0.$n(1)})",
         R"({"step": $n(10,300), "loss": null, "step_time": null, "mmlu": 0.5})",
         R"({"step": $n(10,300), "loss": null, "mmlu": 0.5, "_runtime": $n(9,700)})",
+        R"({"step": $n(10,300), "loss": null, "predict_steps_per_second": 5.1})",
         R"({"step": $n(10,300), "event": "upload", "loss": null, "size": 5})",
         R"({"step": $n(10,300), "best_ppl": NaN, "lr": 0.1})"})
     EXPECT_EQ(warning_codes(measured_text(start + expanded_reports(line + '\n', 1, 5))), "")

@@ -210,13 +210,15 @@ void LogEnding::check_missing_loss(const LogRecord& record, const RecordPlace& p
     if (is_loss ? has_any_phrase(meaning.key, {"nan"}) : meaning.role == FieldRole::kSpeed)
       ++timers;
     has_step_timer |= meaning.role == FieldRole::kSpeed && !meaning.may_be_clock &&
+                      meaning.unit.measure == MeasuredUnit::Measure::kTime &&
                       meaning.clarity == FieldMeaning::Clarity::kPerStep;
   }
   const auto is_known = [&](const LogField& field) {
     std::vector<std::string> words = name_words(field.meaning->key);
     const auto is_value = [](const std::string& word) { return is_listed(word, "nan null inf"); };
     words.erase(words.begin(), std::find_if(words.rbegin(), words.rend(), is_value).base());
-    return std::ranges::count(gap_.keys, words, name_words) > 0;
+    return words.empty() || std::ranges::count(gap_.keys, field.meaning->key) > 0 ||
+           std::ranges::count(gap_.keys, words, name_words) > 0;
   };
   if (has_loss) {
     gap_.timers = timers;
