@@ -496,6 +496,8 @@ TEST(AnyLog, ALossThatStaysNullOrAPerplexityThatStaysNanFailsTheRun) {
         {R"({"step": $n(1), "loss": @, "time": 2.01, "found_inf": 0, "nan_count": 0})", "null"},
         {"step $n(1) step_time=2.01s ppl=@ lr=0.001", "nan gnorm=inf"},
         {R"({"step": $n(1), "loss": @, "step_time": 2.01})", R"(null, "skipped_steps": 1)"},
+        {R"({"step": $n(1), "loss": @, "steps_per_sec": 0.5})", R"(null, "skipped_steps": 1)"},
+        {R"({"step": $n(1), "loss": @, "time": 2.01})", R"(null, "found_inf": 1)"},
         {"step $n(1) step_time 2.01s train_ppl @ lr 0.001", "-nan"}}) {
     const auto steps = [line = std::string(format) + '\n'](const char* value, int first, int last) {
       return expanded_reports(std::string(line).replace(line.find('@'), 1, value), first, last);
@@ -537,6 +539,7 @@ TEST(AnyLog, PlaceholdersAfterTheLastLossFailNoRun) {
   for (const std::string line :
        {R"({"step": $n(1), "loss": null, "mmlu": 0.5, "_runtime": $n(2)})",
         R"({"step": $n(1), "loss": null, "finance": 5, "_runtime": $n(2)})",
+        R"({"step": $n(1), "loss": null, "准确率": 0.5, "_runtime": $n(2)})",
         "step=$n(1) loss=null mmlu=0.5 _runtime=$n(2)",
         R"({"step": $n(1), "loss": null, "event": "upload"})"})
     EXPECT_EQ(warning_codes(measured_text(steps + expanded_reports(line + '\n', 31, 35))), "")

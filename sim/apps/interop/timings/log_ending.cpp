@@ -200,6 +200,9 @@ void LogEnding::check_losses(std::string_view text, std::int64_t line) {
 void LogEnding::check_missing_loss(const LogRecord& record, const RecordPlace& place) {
   const auto step =
       place.counter ? std::pair(place.epoch, record.fields[*place.counter].value) : gap_.last_step;
+  const auto was_logged = [&](const FieldMeaning& meaning) {
+    return std::ranges::count(gap_.keys, meaning.key) > 0;
+  };
   bool has_loss = false, has_step_timer = false;
   std::size_t timers = 0;
   for (const LogField& field : record.fields) {
@@ -209,15 +212,17 @@ void LogEnding::check_missing_loss(const LogRecord& record, const RecordPlace& p
     has_loss |= is_loss && !has_any_phrase(meaning.key, {"nan", "null", "scale"});
     if (is_loss ? has_any_phrase(meaning.key, {"nan"}) : meaning.role == FieldRole::kSpeed)
       ++timers;
-    has_step_timer |= meaning.role == FieldRole::kSpeed && !meaning.may_be_clock &&
-                      meaning.unit.measure == MeasuredUnit::Measure::kTime &&
-                      meaning.clarity == FieldMeaning::Clarity::kPerStep;
+    has_step_timer |=
+        meaning.role == FieldRole::kSpeed && !meaning.may_be_clock &&
+        (meaning.unit.measure == MeasuredUnit::Measure::kTime || was_logged(meaning)) &&
+        meaning.clarity == FieldMeaning::Clarity::kPerStep;
   }
   const auto is_known = [&](const LogField& field) {
     std::vector<std::string> words = name_words(field.meaning->key);
     const auto is_value = [](const std::string& word) { return is_listed(word, "nan null inf"); };
     words.erase(words.begin(), std::find_if(words.rbegin(), words.rend(), is_value).base());
-    return words.empty() || std::ranges::count(gap_.keys, field.meaning->key) > 0 ||
+    // A name such as "found_inf" belongs to the failure, and shows no other kind of report.
+    return (words.empty() && !field.meaning->key.empty()) || was_logged(*field.meaning) ||
            std::ranges::count(gap_.keys, words, name_words) > 0;
   };
   if (has_loss) {

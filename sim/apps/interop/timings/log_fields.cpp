@@ -246,12 +246,14 @@ const FieldMeaning& FieldScanner::meaning(std::string_view label, std::string_vi
 
 const FieldMeaning& FieldScanner::take_suffix(std::string_view label, const FieldMeaning& named,
                                               std::string_view& text) {
-  if (named.role == FieldRole::kMemory && named.unit.scale == 0 && text.starts_with(' ')) {
+  if (named.role == FieldRole::kMemory && text.starts_with(' ')) {
     // A percentage is no size, but "%mfu" and "percent_done" name the next number.
     std::string_view rest = text;
     skip_blanks(rest);
-    if ((take_prefix(rest, "%") || take_prefix(rest, "percent") || take_prefix(rest, "Percent")) &&
-        !is_ascii_letter(char_at(rest, 0)) && rest.find_first_of("_=:") != 0) {
+    const bool is_word =
+        named.unit.scale == 0 && (take_prefix(rest, "percent") || take_prefix(rest, "Percent"));
+    if ((is_word ? !rest.starts_with(':') : take_prefix(rest, "%")) &&
+        !is_ascii_letter(char_at(rest, 0)) && rest.find_first_of("_=") != 0) {
       text = rest;
       return meaning(label, "%");
     }
