@@ -210,6 +210,25 @@ bool has_spaced_multiplier(std::string_view text, const FieldMeaning& named) {
   return !is_next_name && (is_rate || text_after(unit, "/"));
 }
 
+/// Takes the sign or the word of a percentage that follows a number with the meaning `named`,
+/// unless it begins the next name, as in "%mfu", "percent_done" or "peak_gib=52 % done: 10".
+bool take_percent(std::string_view& text, const FieldMeaning& named) {
+  std::string_view rest = text.substr(std::min(text.find_first_not_of(" \t"), text.size()));
+  const bool is_spaced = rest.size() < text.size();
+  const std::string lower = lower_case(rest.substr(0, 10));
+  for (const std::string_view word : {"%", "pct", "percentage", "percent", "per cent"})
+    if (is_spaced && lower.starts_with(word)) {
+      rest.remove_prefix(word.size());
+      const char next = char_at(rest, 0);
+      if (is_ascii_letter(next) || next == '_' || next == '=' || (next == ':' && word != "%") ||
+          (named.unit.scale > 0 && next == ' ' && is_ascii_letter(char_at(rest, 1))))
+        return false;
+      text = rest;
+      return true;
+    }
+  return false;
+}
+
 /// Returns the number of digits at `at`, or 0 if decimals follow them. A name never ends within a
 /// decimal number.
 std::size_t integer_digits_at(std::string_view text, std::size_t at) {
@@ -245,19 +264,9 @@ const FieldMeaning& FieldScanner::meaning(std::string_view label, std::string_vi
 }
 
 const FieldMeaning& FieldScanner::take_suffix(std::string_view label, const FieldMeaning& named,
-                                              std::string_view& text) {
-  if (named.role == FieldRole::kMemory && text.starts_with(' ')) {
-    // A percentage is no size, but "%mfu" and "percent_done" name the next number.
-    std::string_view rest = text;
-    skip_blanks(rest);
-    const bool is_word =
-        named.unit.scale == 0 && (take_prefix(rest, "percent") || take_prefix(rest, "Percent"));
-    if ((is_word ? !rest.starts_with(':') : take_prefix(rest, "%")) &&
-        !is_ascii_letter(char_at(rest, 0)) && rest.find_first_of("_=") != 0) {
-      text = rest;
-      return meaning(label, "%");
-    }
-  }
+                                              double value, std::string_view& text) {
+  if (named.role == FieldRole::kMemory && value <= 100 && take_percent(text, named))
+    return meaning(label, "%");
   if (has_spaced_multiplier(text, named)) text.remove_prefix(1);
   std::size_t attached = end_of_unit(text, 0);
   // In "epoch=0/step=10", the slash separates two fields.
@@ -354,9 +363,9 @@ std::optional<LogField> FieldScanner::take_field(std::string_view label, std::st
   // The name follows the unit in "9.5 hours left".
   if (label.empty() && text.starts_with(' ') &&
       text.substr(end_of_unit(text, 1)).starts_with(" left"))
-    field.meaning = &take_suffix("left", meaning("left"), text);
+    field.meaning = &take_suffix("left", meaning("left"), field.value, text);
   else
-    field.meaning = &take_suffix(label, named, text);
+    field.meaning = &take_suffix(label, named, field.value, text);
   const std::string_view unit = suffix.substr(0, suffix.size() - text.size());
   if (field.meaning->unit.measure == MeasuredUnit::Measure::kTime &&
       field.meaning->role != FieldRole::kRemainingTime)
@@ -439,7 +448,9 @@ bool FieldScanner::add_listed_fields(std::string_view label, std::string_view& t
     return has_listed_word(name_words(name), "mem memory vram");
   };
   if (names.size() != values.size()) return false;
-  const bool lists_speeds = take_suffix(label, meaning(label), rest).unit.is_speed();
+  const bool lists_speeds =
+      take_suffix(label, meaning(label), number_of<double>(values.back()).value_or(0), rest)
+          .unit.is_speed();
   if (!(lists_speeds || (names_memory(label) && !names_memory(list) &&
                          has_listed_word(name_words(list), "peak"))) ||
       rest.empty())

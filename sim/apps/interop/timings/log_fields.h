@@ -71,7 +71,7 @@ class FieldScanner {
                                 std::string_view& text, NumberPlace place);
   void add_field(std::string_view label, bool is_negative, std::string_view& text,
                  LogRecord& record);
-  const FieldMeaning& take_suffix(std::string_view label, const FieldMeaning& named,
+  const FieldMeaning& take_suffix(std::string_view label, const FieldMeaning& named, double value,
                                   std::string_view& text);
 
   std::unordered_map<std::uint64_t, FieldMeaning> meanings_;
