@@ -259,6 +259,7 @@ class RlRuns {
     if (const auto failure = failure_in_rl_log(file)) {
       context_.notes.add(note_about_file(file, *failure));
       one.times.failure = failure->text;
+      one.times.is_failure_in_doubt = failure->code == kLossMissing;
     }
     add_judged_run(std::move(one), judged.runs);
     Observation step;

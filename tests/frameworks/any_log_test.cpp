@@ -486,7 +486,7 @@ TEST(AnyLog, DarknetNamesItsLossAfterTheValue) {
     EXPECT_EQ(warning_codes(measured_text(healthy + steps(losses, 21, 30))), "loss_not_finite");
 }
 
-TEST(AnyLog, ALossThatStaysNullOrAPerplexityThatStaysNanFailsTheRun) {
+TEST(AnyLog, ALossThatStaysNullOrAPerplexityThatStaysNanPutsTheRunInDoubt) {
   for (const auto& [format, missing] :
        {std::pair(R"({"step": $n(1), "loss": @, "step_time": 2.01})", "null"),
         {R"({"step": $n(1), "loss": @, "loss_scale": 1024, "step_time": 2.01})", "null"},
@@ -498,6 +498,9 @@ TEST(AnyLog, ALossThatStaysNullOrAPerplexityThatStaysNanFailsTheRun) {
         {R"({"step": $n(1), "loss": @, "step_time": 2.01})", R"(null, "skipped_steps": 1)"},
         {R"({"step": $n(1), "loss": @, "steps_per_sec": 0.5})", R"(null, "skipped_steps": 1)"},
         {R"({"step": $n(1), "loss": @, "time": 2.01})", R"(null, "found_inf": 1)"},
+        {R"({"step": $n(1), "loss": @, "time": 2.01})", R"(null, "nan_count": 1)"},
+        {R"({"step": $n(1), "loss": @, "time": 2.01})", R"(null, "isnan": 1)"},
+        {R"({"step": $n(1), "loss": @, "eval_loss": null, "time": 2.01})", "null"},
         {"step $n(1) step_time 2.01s train_ppl @ lr 0.001", "-nan"}}) {
     const auto steps = [line = std::string(format) + '\n'](const char* value, int first, int last) {
       return expanded_reports(std::string(line).replace(line.find('@'), 1, value), first, last);
@@ -505,8 +508,10 @@ TEST(AnyLog, ALossThatStaysNullOrAPerplexityThatStaysNanFailsTheRun) {
     SCOPED_TRACE(format);
     const std::string start = steps("3.1", 1, 20);
     const LogMeasurement failed = measured_text(start + steps(missing, 21, 30));
-    ASSERT_EQ(warning_codes(failed), "loss_not_finite");
+    ASSERT_EQ(warning_codes(failed), "loss_missing");
+    EXPECT_TRUE(failed.times.is_failure_in_doubt);
     EXPECT_TRUE(failed.notes.back().text.ends_with("(line 21)")) << failed.notes.back().text;
+    EXPECT_TRUE(measured_text(steps(missing, 1, 30)).times.failure.ends_with("(line 1)"));
     // The loss returns, or is logged only in every tenth step.
     EXPECT_EQ(warning_codes(measured_text(start + steps(missing, 21, 29) + steps("3.1", 30, 30))),
               "");
@@ -517,33 +522,51 @@ TEST(AnyLog, ALossThatStaysNullOrAPerplexityThatStaysNanFailsTheRun) {
   }
 }
 
-TEST(AnyLog, PlaceholdersAfterTheLastLossFailNoRun) {
+TEST(AnyLog, PlaceholdersAfterTheLastLossProveNoFailure) {
   const std::string start = expanded_reports(R"({"step": $n(10), "loss": 3.1, "step_time": 2.01})"
                                              "\n");
-  for (const std::string line :
-       {R"({"step": $n(10,300), "loss": null, "eval_loss": 3.2})",
-        R"({"step": $n(10,300), "loss": null, "split": "val", "f1": 0.5})",
-        R"({"step": $n(50), "loss": null, "accuracy": 0.5})",
-        R"({"step": 301, "loss": null, "accuracy": 0.$n(1)})",
-        R"({"step": $n(10,300), "loss": null, "step_time": null, "mmlu": 0.5})",
-        R"({"step": $n(10,300), "loss": null, "mmlu": 0.5, "_runtime": $n(9,700)})",
-        R"({"step": $n(10,300), "loss": null, "predict_steps_per_second": 5.1})",
-        R"({"step": $n(10,300), "event": "upload", "loss": null, "size": 5})",
-        R"({"step": $n(10,300), "best_ppl": NaN, "lr": 0.1})"})
-    EXPECT_EQ(warning_codes(measured_text(start + expanded_reports(line + '\n', 1, 5))), "")
-        << line;
-  // The only timer may be a clock, which other reports have too.
-  const std::string steps =
-      expanded_reports(R"({"step": $n(1), "loss": 3.1, "lr": 0.1, "_runtime": $n(2)})"
-                       "\n");
-  for (const std::string line :
-       {R"({"step": $n(1), "loss": null, "mmlu": 0.5, "_runtime": $n(2)})",
-        R"({"step": $n(1), "loss": null, "finance": 5, "_runtime": $n(2)})",
-        R"({"step": $n(1), "loss": null, "准确率": 0.5, "_runtime": $n(2)})",
-        "step=$n(1) loss=null mmlu=0.5 _runtime=$n(2)",
-        R"({"step": $n(1), "loss": null, "event": "upload"})"})
-    EXPECT_EQ(warning_codes(measured_text(steps + expanded_reports(line + '\n', 31, 35))), "")
-        << line;
+  const auto codes = [&](const std::string& line) {
+    return warning_codes(measured_text(start + expanded_reports(line + '\n', 1, 5)));
+  };
+  for (const char* line : {R"({"step": $n(10,300), "loss": null, "eval_loss": 3.2})",
+                           R"({"step": $n(10,300), "loss": null, "split": "val", "f1": 0.5})",
+                           R"({"step": $n(50), "loss": null, "accuracy": 0.5})",
+                           R"({"step": 301, "loss": null, "accuracy": 0.$n(1)})",
+                           R"({"step": $n(10,300), "best_ppl": NaN, "lr": 0.1})"})
+    EXPECT_EQ(codes(line), "") << line;
+  // The counter goes on without a loss, and no name can show whether these lines are steps.
+  for (const char* line : {R"({"step": $n(10,300), "loss": null, "step_time": null, "mmlu": 0.5})",
+                           R"({"step": $n(10,300), "loss": null, "predict_step_time": 0.5})",
+                           R"({"step": $n(10,300), "loss": null, "robust_acc_l_inf": 0.5})",
+                           "step=$n(10,300) loss=null 512/1024"})
+    EXPECT_EQ(codes(line), "loss_missing") << line;
+}
+
+TEST(AnyLog, TheWorstEndingOfTwoFilesCounts) {
+  const ScratchFolder folder;
+  const auto read = [&](const std::string& ending) {
+    return read_training_log(
+        folder.write("run.log", expanded_reports("step $n(1) loss 3.1 step_time 2.0s\n") + ending));
+  };
+  const std::vector<std::pair<TrainingLog, std::string>> logs = {
+      {read(expanded_reports("step $n(1,30) loss null step_time 2.0s\n")), "loss_missing"},
+      {read("RuntimeError: bad shape\n"), "log_ends_in_error"},
+      {read("CUDA out of memory.\n"), "log_ends_out_of_memory"}};
+  for (std::size_t a = 0; a < logs.size(); ++a)
+    for (std::size_t b = 0; b < logs.size(); ++b)
+      EXPECT_EQ(warning_codes(
+                    measurement_of(completed_log(logs[a].first, logs[b].first), timed_scenario())),
+                logs[std::max(a, b)].second);
+}
+
+TEST(AnyLog, APeakWithoutAUnitSaysThatItsUnitIsAssumed) {
+  const auto note = [](const std::string& size) {
+    return measured_text(expanded_reports("step $n(1) loss 3.1 step_time 2.00s | " + size + '\n'))
+        .notes.back()
+        .text;
+  };
+  EXPECT_TRUE(note("peak mem reserved: 78").ends_with("whose unit is assumed"));
+  EXPECT_TRUE(note("peak mem reserved: 78 GiB").ends_with("reserved\""));
 }
 
 TEST(AnyLog, EspnetTimesOptimizerStepsButCountsMicrobatches) {

@@ -352,6 +352,13 @@ class ExitCodes(Case):
             self.write("loop.log", loop_log(30 * [self.time]) + f"Traceback (most recent call last):\n{error}\n")
             self.assertIn(headline, self.stepcast("validate job.json --measured loop.log --fail-if slower", 8).stdout)
 
+    def test_a_loss_that_stays_null_leaves_the_run_unchecked(self) -> None:
+        self.write("loop.log", "".join(
+            json.dumps({"step": step, "loss": 3.1 if step <= 20 else None, "step_time_s": self.time}) + "\n"
+            for step in range(1, 31)))
+        self.assertRegex(self.stepcast("predict job.json --measured loop.log").stdout, "^loop.log may have failed")
+        self.assertIn("stays null", self.stepcast("validate job.json --measured loop.log --fail-if slower", 8).stderr)
+
     def test_the_line_of_a_run_names_an_expected_lack_of_memory(self) -> None:
         self.write("loop.log", loop_log(30 * [self.time]) + "torch.OutOfMemoryError: CUDA out of memory.\n")
         # The capacity is inside the predicted interval of the memory.

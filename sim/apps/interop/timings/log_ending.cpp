@@ -200,41 +200,18 @@ void LogEnding::check_losses(std::string_view text, std::int64_t line) {
 void LogEnding::check_missing_loss(const LogRecord& record, const RecordPlace& place) {
   const auto step =
       place.counter ? std::pair(place.epoch, record.fields[*place.counter].value) : gap_.last_step;
-  const auto was_logged = [&](const FieldMeaning& meaning) {
-    return std::ranges::count(gap_.keys, meaning.key) > 0;
+  // In "ppl nan tok/s 900", all three words become the name of the number.
+  const auto is_loss = [](const LogField& field) {
+    return field.meaning->role == FieldRole::kLoss &&
+           !has_any_phrase(field.meaning->key, {"nan", "null", "scale"});
   };
-  bool has_loss = false, has_step_timer = false;
-  std::size_t timers = 0;
-  for (const LogField& field : record.fields) {
-    const FieldMeaning& meaning = *field.meaning;
-    const bool is_loss = meaning.role == FieldRole::kLoss;
-    // In "ppl nan tok/s 900", all three words become the name of the number, and may hide a speed.
-    has_loss |= is_loss && !has_any_phrase(meaning.key, {"nan", "null", "scale"});
-    if (is_loss ? has_any_phrase(meaning.key, {"nan"}) : meaning.role == FieldRole::kSpeed)
-      ++timers;
-    has_step_timer |=
-        meaning.role == FieldRole::kSpeed && !meaning.may_be_clock &&
-        (meaning.unit.measure == MeasuredUnit::Measure::kTime || was_logged(meaning)) &&
-        meaning.clarity == FieldMeaning::Clarity::kPerStep;
-  }
-  const auto is_known = [&](const LogField& field) {
-    std::vector<std::string> words = name_words(field.meaning->key);
-    const auto is_value = [](const std::string& word) { return is_listed(word, "nan null inf"); };
-    words.erase(words.begin(), std::find_if(words.rbegin(), words.rend(), is_value).base());
-    // A name such as "found_inf" belongs to the failure, and shows no other kind of report.
-    return (words.empty() && !field.meaning->key.empty()) || was_logged(*field.meaning) ||
-           std::ranges::count(gap_.keys, words, name_words) > 0;
-  };
-  if (has_loss) {
-    gap_.timers = timers;
-    gap_.keys.resize(record.fields.size());
-    for (std::size_t i = 0; i < gap_.keys.size(); ++i) gap_.keys[i] = record.fields[i].meaning->key;
-    gap_.longest_earlier = std::max(gap_.longest_earlier, std::exchange(gap_.steps, 0));
-    if (std::exchange(gap_.last_step, step) != step) ++gap_.finite_steps;
-  } else if (gap_.finite_steps >= kStepsOfTrend && step > gap_.last_step &&
-             record.mentions != StepInterval::Kind::kEvaluation && timers >= gap_.timers &&
-             names_missing_loss(record.text) &&
-             (has_step_timer || std::ranges::all_of(record.fields, is_known))) {
+  const bool mentions_evaluation = record.mentions == StepInterval::Kind::kEvaluation;
+  if (std::ranges::any_of(record.fields, is_loss)) {
+    gap_ = {.last_step = step,
+            .longest_earlier = std::max(gap_.longest_earlier, gap_.steps),
+            .steps_mention_evaluation = mentions_evaluation};
+  } else if (step > gap_.last_step && (!mentions_evaluation || gap_.steps_mention_evaluation) &&
+             names_missing_loss(record.text)) {
     gap_.last_step = step;
     if (gap_.steps++ == 0) gap_.first_line = record.line;
   }
@@ -383,7 +360,10 @@ std::optional<Note> LogEnding::warning() const {
   if (nonfinite_line_) return note(kLossNotFinite, "the loss is not finite", *nonfinite_line_);
   // A program may compute its loss only in some steps, and log null in between.
   if (gap_.steps >= 2 * gap_.longest_earlier + kStepsOfTrend)
-    return note(kLossNotFinite, "the loss is not finite", gap_.first_line);
+    return note(kLossMissing,
+                "the loss stays null or NaN; if that is only a placeholder, give --measured the "
+                "step time instead of the log",
+                gap_.first_line);
   return std::nullopt;
 }
 

@@ -10,7 +10,6 @@
 #include <string>
 #include <string_view>
 #include <utility>
-#include <vector>
 
 #include "sim/apps/interop/timings/record_series.h"
 #include "sim/base/messages/note.h"
@@ -21,6 +20,8 @@ namespace stepcast {
 inline constexpr std::string_view kLogEndsInError = "log_ends_in_error",
                                   kLogEndsOutOfMemory = "log_ends_out_of_memory",
                                   kLossNotFinite = "loss_not_finite";
+/// The code of the warning about a run that may have diverged, or may only log placeholders.
+inline constexpr std::string_view kLossMissing = "loss_missing";
 
 /// Returns whether the field `name` is a training loss, and its `value` is NaN or infinite.
 bool is_nonfinite_loss(std::string_view name, std::string_view value);
@@ -32,8 +33,8 @@ class LogEnding {
   void add(std::string_view text, std::int64_t line, bool has_metrics, double clock = NAN);
   /// Looks for a loss that is not finite in any line.
   void check_losses(std::string_view text, std::int64_t line);
-  /// Looks for a loss that turns null, or a perplexity that turns NaN. Both are also placeholders,
-  /// so they count only if no finite loss returns.
+  /// Looks for a loss that is null, or a perplexity that is NaN. Both are also placeholders, so
+  /// they count only if no finite loss returns, and even then prove no failure.
   void check_missing_loss(const LogRecord& record, const RecordPlace& place);
   /// `line` is 0 in a binary file.
   void note_nonfinite_loss(std::int64_t line) { nonfinite_line_ = nonfinite_line_.value_or(line); }
@@ -42,7 +43,7 @@ class LogEnding {
   void add_step(std::string_view text, std::int64_t line, bool is_bar, double clock);
   /// Forgets the errors and interrupts before `line`, at which training finishes or starts again.
   void recover(std::int64_t line);
-  /// Returns a warning if the run has failed.
+  /// Returns a warning if the run has failed, or may have.
   std::optional<Note> warning() const;
 
  private:
@@ -72,12 +73,11 @@ class LogEnding {
   };
   /// The steps that have reported a null or NaN since the latest finite loss.
   struct LossGap {
-    std::pair<double, double> last_step;  ///< an epoch and a count
-    std::int64_t first_line = 0, steps = 0, longest_earlier = 0, finite_steps = 0;
-    /// The timers and the fields of the latest report with a finite loss. A later step has as many
-    /// timers, and a step time or no new field, unlike the report of an evaluation or a checkpoint.
-    std::size_t timers = 0;
-    std::vector<std::string> keys;
+    std::pair<double, double> last_step = {};  ///< an epoch and a count
+    std::int64_t first_line = 0, steps = 0, longest_earlier = 0;
+    /// With fixed keys such as "eval_loss", every step mentions an evaluation. A report with a
+    /// finite loss shows whether that is so.
+    bool steps_mention_evaluation = true;
   };
 
   Sign sign_in(std::string_view text, bool has_metrics) const;

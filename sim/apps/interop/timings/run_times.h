@@ -45,8 +45,9 @@ struct RunTimes {
   /// What was counted, if the times were computed from a throughput and the scenario's batch. A
   /// wrong number of these per step then hardly changes the verdict. FLOPs count as tokens.
   enum class Throughput : std::uint8_t { kNone, kTokens, kSamples } throughput = Throughput::kNone;
-  bool is_logged = false;    ///< The figures come from a log, and were not typed.
-  std::string failure = {};  ///< how the log shows that the run has failed, or empty
+  bool is_logged = false;            ///< The figures come from a log, and were not typed.
+  std::string failure = {};          ///< how the log shows that the run has failed, or empty
+  bool is_failure_in_doubt = false;  ///< A healthy run may show the same sign.
 };
 
 }  // namespace stepcast

@@ -104,7 +104,8 @@ void add_verdict_title(Document& document, std::span<const Assessment> all) {
   for (const Assessment& one : all)
     if (failure.empty() && !one.run->times.failure.empty() && !verdict.out_of_memory &&
         verdict.is_inside())
-      failure = one.run->name + " has failed: " + one.run->times.failure + ".";
+      failure = one.run->name + (one.run->times.is_failure_in_doubt ? " may have" : " has") +
+                " failed: " + one.run->times.failure + ".";
   document.title(failure.empty() ? verdict_headline(verdict) : failure);
   document.subtitle(sustained_text(all.front()));
 }

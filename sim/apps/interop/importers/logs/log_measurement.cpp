@@ -247,6 +247,7 @@ LogMeasurement measurement_of(const TrainingLog& log, const Scenario& scenario,
     if (const auto failure = log.times->ending.warning()) {
       result.notes.push_back(*failure);
       result.times.failure = failure->text;
+      result.times.is_failure_in_doubt = failure->code == kLossMissing;
       // A scenario stores either a step time or that the run did not fit.
       result.figures.out_of_memory =
           failure->code == kLogEndsOutOfMemory && result.figures.step_time == Seconds(0);

@@ -142,7 +142,12 @@ TrainingLog completed_log(TrainingLog log, const TrainingLog& other) {
   log.versions.insert(other.versions.begin(), other.versions.end());
   if (log.model.config.empty() && (log.model.name.empty() || !other.model.config.empty()))
     log.model = other.model;
-  const auto failed = log.times && log.times->ending.warning() ? log.times : other.times;
+  const auto severity = [](const TrainingLog& of) {
+    const std::optional<Note> failure = of.times ? of.times->ending.warning() : std::nullopt;
+    if (!failure) return 0;
+    return failure->code == kLossMissing ? 1 : failure->code == kLogEndsOutOfMemory ? 3 : 2;
+  };
+  const auto failed = severity(log) >= severity(other) ? log.times : other.times;
   if (!log.has_steps && (other.has_steps || !log.times)) {
     log.times = other.times;
     log.has_steps = other.has_steps;
