@@ -500,6 +500,8 @@ TEST(AnyLog, ALossThatStaysNullOrAPerplexityThatStaysNanPutsTheRunInDoubt) {
         {R"({"step": $n(1), "loss": @, "time": 2.01})", R"(null, "found_inf": 1)"},
         {R"({"step": $n(1), "loss": @, "time": 2.01})", R"(null, "nan_count": 1)"},
         {R"({"step": $n(1), "loss": @, "time": 2.01})", R"(null, "isnan": 1)"},
+        {R"({"step": $n(1), "loss": @, "best_loss": 3.0, "time": 2.01})", "null"},
+        {R"({"step": $n(1), "loss": @, "nan_loss": 1, "time": 2.01})", "null"},
         {R"({"step": $n(1), "loss": @, "eval_loss": null, "time": 2.01})", "null"},
         {"step $n(1) step_time 2.01s train_ppl @ lr 0.001", "-nan"}}) {
     const auto steps = [line = std::string(format) + '\n'](const char* value, int first, int last) {
@@ -510,8 +512,12 @@ TEST(AnyLog, ALossThatStaysNullOrAPerplexityThatStaysNanPutsTheRunInDoubt) {
     const LogMeasurement failed = measured_text(start + steps(missing, 21, 30));
     ASSERT_EQ(warning_codes(failed), "loss_missing");
     EXPECT_TRUE(failed.times.is_failure_in_doubt);
-    EXPECT_TRUE(failed.notes.back().text.ends_with("(line 21)")) << failed.notes.back().text;
-    EXPECT_TRUE(measured_text(steps(missing, 1, 30)).times.failure.ends_with("(line 1)"));
+    EXPECT_TRUE(text_after(failed.notes.back().text, "(line 21)")) << failed.notes.back().text;
+    EXPECT_TRUE(text_after(measured_text(steps(missing, 1, 30)).times.failure, "(line 1)"));
+    // A gap before the first loss does not show that the loss is logged only now and then.
+    EXPECT_EQ(warning_codes(measured_text(steps(missing, 1, 5) + steps("3.1", 6, 30) +
+                                          steps(missing, 31, 35))),
+              "loss_missing");
     // The loss returns, or is logged only in every tenth step.
     EXPECT_EQ(warning_codes(measured_text(start + steps(missing, 21, 29) + steps("3.1", 30, 30))),
               "");
@@ -557,16 +563,6 @@ TEST(AnyLog, TheWorstEndingOfTwoFilesCounts) {
       EXPECT_EQ(warning_codes(
                     measurement_of(completed_log(logs[a].first, logs[b].first), timed_scenario())),
                 logs[std::max(a, b)].second);
-}
-
-TEST(AnyLog, APeakWithoutAUnitSaysThatItsUnitIsAssumed) {
-  const auto note = [](const std::string& size) {
-    return measured_text(expanded_reports("step $n(1) loss 3.1 step_time 2.00s | " + size + '\n'))
-        .notes.back()
-        .text;
-  };
-  EXPECT_TRUE(note("peak mem reserved: 78").ends_with("whose unit is assumed"));
-  EXPECT_TRUE(note("peak mem reserved: 78 GiB").ends_with("reserved\""));
 }
 
 TEST(AnyLog, EspnetTimesOptimizerStepsButCountsMicrobatches) {

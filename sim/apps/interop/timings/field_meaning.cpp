@@ -232,6 +232,11 @@ FieldMeaning field_meaning(std::string_view label, std::string_view suffix) {
   meaning.multiplier = label == "kimg" ? 1e3 : take_multiplier(suffix);
   // In "time (data): 2.0 (0.1)", the name in parentheses belongs to the second number.
   if (label == "time (data)") label = "time";
+  // A value that is no number ends its field, as in "val_loss nan step_time 2.0".
+  for (const std::string_view value : {" nan ", " NaN ", " inf ", " null "})
+    if (const std::size_t at = label.rfind(value);
+        at != std::string_view::npos && is_listed(lower_case(label.substr(0, at)), "*loss *ppl"))
+      label.remove_prefix(at + value.size());
   if (suffix.starts_with(' ')) suffix.remove_prefix(1);
   const MeasuredUnit after = unit_named(suffix);
   const bool is_count = is_listed(suffix, "batch batches steps iters iterations updates epoch");

@@ -36,10 +36,12 @@ constexpr KnownProgram kKnownPrograms[] = {
     {"time data_time memory", "memory=MiB-allocated microbatches"},           // MMEngine, XTuner
     {"time data max_mem", "max_mem=MiB-allocated microbatches"},  // torchvision's MetricLogger
     {"time data_time max_mem", "max_mem=allocated"},              // Detectron2
-    {"epoch batch speed", "speed=total"},                         // MXNet's Speedometer
-    {"solver_cpp iteration", "steps"},                            // Caffe
-    {"per_sample_dnn_time", "per_sample_total_time=total"},       // Audio Spectrogram Transformer
-    {"epoch iters time data", "time=s/sample-total samples"},     // pix2pix, CycleGAN
+    {"peak_memory_active peak_memory_alloc",
+     "peak_memory_active=GiB peak_memory_alloc=GiB peak_memory_reserved=GiB"},  // torchtune
+    {"epoch batch speed", "speed=total"},                      // MXNet's Speedometer
+    {"solver_cpp iteration", "steps"},                         // Caffe
+    {"per_sample_dnn_time", "per_sample_total_time=total"},    // Audio Spectrogram Transformer
+    {"epoch iters time data", "time=s/sample-total samples"},  // pix2pix, CycleGAN
     {"time data*", "time=s/step"},  // the meters of PyTorch's ImageNet example, which many copy
 };
 

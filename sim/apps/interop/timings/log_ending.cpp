@@ -128,16 +128,36 @@ std::string_view take_metric_name(std::string_view& text) {
   return take_last_name(text);
 }
 
-/// Returns whether `text` gives null or NaN for a training loss or a perplexity.
-bool names_missing_loss(std::string_view text) {
+bool names_loss_or_perplexity(const std::string& name) {
+  return is_nonfinite_loss(is_listed(name, "*ppl *perplexity") ? name + " loss" : name, "nan");
+}
+
+/// Returns whether the last word of `text` makes the loss after it a record or an evaluation's.
+bool ends_with_other_work(std::string_view text) {
+  return is_listed(lower_case(take_last_name(text)), "best lowest eval* val valid* test if");
+}
+
+/// Returns whether `text` gives null or NaN for a training loss or a perplexity whose name is in
+/// the list `names`.
+bool names_missing_loss(std::string_view text, std::string_view names) {
   for (const std::string_view value : {"null", "nan", "NaN"})
     for (std::size_t at = 0; (at = text.find(value, at + 1)) != std::string_view::npos;) {
       std::string_view before = text.substr(0, at);
       const std::string name = lower_case(take_metric_name(before));
-      if (is_nonfinite_loss(is_listed(name, "*ppl *perplexity") ? name + " loss" : name, "nan"))
+      if (is_listed(name, names) && names_loss_or_perplexity(name) && !ends_with_other_work(before))
         return true;
     }
   return false;
+}
+
+bool is_finite_loss(const LogField& field) {
+  if (field.meaning->role != FieldRole::kLoss) return false;
+  // In "aux_loss=null loss=3.1", the missing value begins the next number's name.
+  std::string name = lower_case(field.meaning->name);
+  for (const std::string_view value : {"nan ", "null "})
+    if (const std::size_t at = name.rfind(value); at != std::string::npos)
+      name.erase(0, at + value.size());
+  return !has_any_phrase(name, {"nan", "null"}) && names_loss_or_perplexity(name);
 }
 
 /// Returns whether `text` has a tag such as "[W]", "[WARN]" or PyTorch's "[W304 ...]".
@@ -191,8 +211,7 @@ void LogEnding::check_losses(std::string_view text, std::int64_t line) {
     // Darknet's loss precedes its name, as in "3.1 avg loss, 0.001 rate, ".
     const bool is_darknet = text.substr(at + 3).starts_with(" avg") && text_after(text, " rate, ");
     if (is_hidden || is_darknet ||
-        (is_nonfinite_loss(name, value) &&
-         !is_listed(lower_case(take_last_name(before)), "best lowest eval* val valid* test if")))
+        (is_nonfinite_loss(name, value) && !ends_with_other_work(before)))
       return note_nonfinite_loss(line);
   }
 }
@@ -200,18 +219,16 @@ void LogEnding::check_losses(std::string_view text, std::int64_t line) {
 void LogEnding::check_missing_loss(const LogRecord& record, const RecordPlace& place) {
   const auto step =
       place.counter ? std::pair(place.epoch, record.fields[*place.counter].value) : gap_.last_step;
-  // In "ppl nan tok/s 900", all three words become the name of the number.
-  const auto is_loss = [](const LogField& field) {
-    return field.meaning->role == FieldRole::kLoss &&
-           !has_any_phrase(field.meaning->key, {"nan", "null", "scale"});
-  };
   const bool mentions_evaluation = record.mentions == StepInterval::Kind::kEvaluation;
-  if (std::ranges::any_of(record.fields, is_loss)) {
+  // A term such as "aux_loss" may always be null, beside a loss with a name that is not known.
+  const std::string_view names = gap_.follows_loss ? "*" : "loss train* ppl perplexity";
+  if (std::ranges::any_of(record.fields, is_finite_loss)) {
     gap_ = {.last_step = step,
-            .longest_earlier = std::max(gap_.longest_earlier, gap_.steps),
+            .longest_earlier = gap_.follows_loss ? std::max(gap_.longest_earlier, gap_.steps) : 0,
+            .follows_loss = true,
             .steps_mention_evaluation = mentions_evaluation};
   } else if (step > gap_.last_step && (!mentions_evaluation || gap_.steps_mention_evaluation) &&
-             names_missing_loss(record.text)) {
+             names_missing_loss(record.text, names)) {
     gap_.last_step = step;
     if (gap_.steps++ == 0) gap_.first_line = record.line;
   }
@@ -359,12 +376,10 @@ std::optional<Note> LogEnding::warning() const {
   }
   if (nonfinite_line_) return note(kLossNotFinite, "the loss is not finite", *nonfinite_line_);
   // A program may compute its loss only in some steps, and log null in between.
-  if (gap_.steps >= 2 * gap_.longest_earlier + kStepsOfTrend)
-    return note(kLossMissing,
-                "the loss stays null or NaN; if that is only a placeholder, give --measured the "
-                "step time instead of the log",
-                gap_.first_line);
-  return std::nullopt;
+  if (gap_.steps < 2 * gap_.longest_earlier + kStepsOfTrend) return std::nullopt;
+  Note doubt = note(kLossMissing, "the loss stays null or NaN", gap_.first_line);
+  doubt.text += "; if that is only a placeholder, give --measured the step time instead of the log";
+  return doubt;
 }
 
 }  // namespace stepcast

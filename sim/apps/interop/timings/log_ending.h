@@ -75,6 +75,7 @@ class LogEnding {
   struct LossGap {
     std::pair<double, double> last_step = {};  ///< an epoch and a count
     std::int64_t first_line = 0, steps = 0, longest_earlier = 0;
+    bool follows_loss = false;  ///< A finite loss precedes the gap.
     /// With fixed keys such as "eval_loss", every step mentions an evaluation. A report with a
     /// finite loss shows whether that is so.
     bool steps_mention_evaluation = true;

@@ -220,8 +220,11 @@ bool take_percent(std::string_view& text, const FieldMeaning& named) {
     if (is_spaced && lower.starts_with(word)) {
       rest.remove_prefix(word.size());
       const char next = char_at(rest, 0);
+      const auto end = std::ranges::find_if_not(rest, [](char c) {
+        return is_ascii_letter(c) || c == ' ' || c == '_' || c == ':' || c == '=';
+      });
       if (is_ascii_letter(next) || next == '_' || next == '=' || (next == ':' && word != "%") ||
-          (named.unit.scale > 0 && next == ' ' && is_ascii_letter(char_at(rest, 1))))
+          (named.unit.scale > 0 && end != rest.end() && is_ascii_digit(*end)))
         return false;
       text = rest;
       return true;
@@ -265,7 +268,7 @@ const FieldMeaning& FieldScanner::meaning(std::string_view label, std::string_vi
 
 const FieldMeaning& FieldScanner::take_suffix(std::string_view label, const FieldMeaning& named,
                                               double value, std::string_view& text) {
-  if (named.role == FieldRole::kMemory && value <= 100 && take_percent(text, named))
+  if (named.role == FieldRole::kMemory && value < 1000 && take_percent(text, named))
     return meaning(label, "%");
   if (has_spaced_multiplier(text, named)) text.remove_prefix(1);
   std::size_t attached = end_of_unit(text, 0);
@@ -350,11 +353,14 @@ std::optional<LogField> FieldScanner::take_field(std::string_view label, std::st
   LogField field{.value = number.value, .resolution = number.resolution};
   std::string_view rest = text;
   skip_blanks(rest);
-  if (field.resolution == 1 && (take_prefix(rest, "/") || take_prefix(rest, "of "))) {
+  // The unit of "mem 45.0/79.6 GB" follows the capacity.
+  if ((field.resolution == 1 || named.role == FieldRole::kMemory) &&
+      (take_prefix(rest, "/") || take_prefix(rest, "of "))) {
     skip_blanks(rest);
     if (digits_at(rest) > 0) {
-      field.total = numbers_.take(rest, named, NumberPlace::kText).value;
-      field.total *= take_multiplier_of_total(rest, named);
+      double total = numbers_.take(rest, named, NumberPlace::kText).value;
+      total *= take_multiplier_of_total(rest, named);
+      if (field.resolution == 1) field.total = total;
       text = rest;
     }
   }

@@ -68,11 +68,10 @@ std::vector<PeakReading> read_peaks(const LoggedTimes& log, const TimedJob& job,
     }
     const double bytes =
         stated_scale > 0 ? value * stated_scale : logged_bytes(value, meaning.unit.scale, job);
-    const char* const remark = meaning.unit.scale > 0 ? "" : ", whose unit is assumed";
     if (bytes > 0 && (is_named || (is_peak && (names_step || last_line >= first_step_line))))
       (is_named ? named : clear)
           .push_back({std::min(bytes, kMaxLoggedNumber), meaning.unit.memory_kind,
-                      quoted_field(meaning.name) + remark});
+                      quoted_field(meaning.name), meaning.unit.scale == 0 && value <= 100});
   }
   return named.empty() ? clear : named;
 }

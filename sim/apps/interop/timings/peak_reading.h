@@ -9,6 +9,7 @@ struct PeakReading {
   double bytes = 0;
   std::string_view kind = {};  ///< as MeasuredUnit::memory_kind
   std::string field = {};
+  bool may_be_percentage = false;  ///< The field has no unit, and a value of at most 100.
 };
 
 /// Returns the largest size of each field that clearly is a peak, or that `stated` names.

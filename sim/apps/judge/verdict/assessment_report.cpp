@@ -101,11 +101,13 @@ void add_verdict_title(Document& document, std::span<const Assessment> all) {
   const Verdict& verdict = all.front().decisive_verdict();
   // A tolerance or another run can fail a check that the interval of this run would pass.
   std::string failure = verdict.is_inside() ? first_failure_text(all) : "";
-  for (const Assessment& one : all)
-    if (failure.empty() && !one.run->times.failure.empty() && !verdict.out_of_memory &&
-        verdict.is_inside())
-      failure = one.run->name + (one.run->times.is_failure_in_doubt ? " may have" : " has") +
-                " failed: " + one.run->times.failure + ".";
+  for (const bool is_in_doubt : {false, true})
+    for (const Assessment& one : all)
+      if (const RunTimes& times = one.run->times; failure.empty() && !times.failure.empty() &&
+                                                  times.is_failure_in_doubt == is_in_doubt &&
+                                                  !verdict.out_of_memory && verdict.is_inside())
+        failure = one.run->name + (is_in_doubt ? " may have failed: " : " has failed: ") +
+                  times.failure + ".";
   document.title(failure.empty() ? verdict_headline(verdict) : failure);
   document.subtitle(sustained_text(all.front()));
 }

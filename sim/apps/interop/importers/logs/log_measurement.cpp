@@ -150,6 +150,10 @@ void measure_peaks(std::span<const PeakReading> peaks, LogMeasurement& result) {
                                            (name.empty() ? "" : " " + name) + ", by " +
                                            largest.field,
                                        {{"peak_memory", to_text(size)}}));
+    if (largest.may_be_percentage)
+      result.notes.push_back(warning_note(
+          "assumed_memory_unit", largest.field + " has no unit, and is taken as " + to_text(size) +
+                                     "; add --measured-as GiB if it is no percentage"));
   }
 }
 
