@@ -359,14 +359,16 @@ class ExitCodes(Case):
         self.assertRegex(self.stepcast("predict job.json --measured loop.log").stdout, "^loop.log may have failed")
         self.assertIn("stays null", self.stepcast("validate job.json --measured loop.log --fail-if slower", 8).stderr)
         self.write("crash.log", loop_log(30 * [0.99 * self.time]) + "RuntimeError: bad shape\n")
-        self.assertRegex(self.stepcast("predict job.json --measured loop.log --measured crash.log").stdout,
-                         "^crash.log has failed")
+        both = "predict job.json --measured loop.log --measured crash.log"
+        self.assertRegex(self.stepcast(both).stdout, "^crash.log has failed")
+        self.assertRegex(self.stepcast(f"{both} --fail-if slower", 8).stdout, "^crash.log fails")
 
     def test_a_peak_that_may_be_a_percentage_gets_a_warning(self) -> None:
         peak = f" peak_mem_allocated {self.blind['peak_memory_bytes'] / 2**30:.2f}\n"
         self.write("loop.log", loop_log(30 * [self.time]).replace("\n", peak))
-        self.assertIn("has no unit", self.stepcast("predict job.json --measured loop.log").stderr)
-        self.assertNotIn("has no unit", self.stepcast("predict job.json --measured loop.log --measured-as GiB").stderr)
+        self.assertIn("peak_mem_allocated=GiB", self.stepcast("predict job.json --measured loop.log").stderr)
+        stated = self.stepcast("predict job.json --measured loop.log --measured-as peak_mem_allocated=GiB")
+        self.assertNotIn("no known unit", stated.stderr)
 
     def test_the_line_of_a_run_names_an_expected_lack_of_memory(self) -> None:
         self.write("loop.log", loop_log(30 * [self.time]) + "torch.OutOfMemoryError: CUDA out of memory.\n")

@@ -211,6 +211,19 @@ std::string without_false_units(const std::string& name) {
   return result;
 }
 
+/// Returns the last name of "val_loss nan acc nan step_time". Elsewhere than after a loss, such a
+/// word may belong to the name, as in "number of nan iterations".
+std::string_view after_missing_values(std::string_view label) {
+  const std::string lower = lower_case(label);
+  std::size_t begin = 0;
+  for (std::size_t at = lower.find(' '); at < lower.rfind(' '); at = lower.find(' ', at + 1))
+    if (const std::size_t end = lower.find(' ', at + 1);
+        is_listed(lower.substr(at + 1, end - at - 1), "nan -nan inf null none") &&
+        (begin > 0 || is_listed(lower.substr(0, at), "*loss *ppl")))
+      begin = end + 1;
+  return label.substr(begin);
+}
+
 }  // namespace
 
 double take_multiplier(std::string_view& suffix) {
@@ -232,11 +245,7 @@ FieldMeaning field_meaning(std::string_view label, std::string_view suffix) {
   meaning.multiplier = label == "kimg" ? 1e3 : take_multiplier(suffix);
   // In "time (data): 2.0 (0.1)", the name in parentheses belongs to the second number.
   if (label == "time (data)") label = "time";
-  // A value that is no number ends its field, as in "val_loss nan step_time 2.0".
-  for (const std::string_view value : {" nan ", " NaN ", " inf ", " null "})
-    if (const std::size_t at = label.rfind(value);
-        at != std::string_view::npos && is_listed(lower_case(label.substr(0, at)), "*loss *ppl"))
-      label.remove_prefix(at + value.size());
+  label = after_missing_values(label);
   if (suffix.starts_with(' ')) suffix.remove_prefix(1);
   const MeasuredUnit after = unit_named(suffix);
   const bool is_count = is_listed(suffix, "batch batches steps iters iterations updates epoch");

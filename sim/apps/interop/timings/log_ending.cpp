@@ -221,7 +221,8 @@ void LogEnding::check_missing_loss(const LogRecord& record, const RecordPlace& p
       place.counter ? std::pair(place.epoch, record.fields[*place.counter].value) : gap_.last_step;
   const bool mentions_evaluation = record.mentions == StepInterval::Kind::kEvaluation;
   // A term such as "aux_loss" may always be null, beside a loss with a name that is not known.
-  const std::string_view names = gap_.follows_loss ? "*" : "loss train* ppl perplexity";
+  const std::string_view names =
+      gap_.follows_loss ? "*" : "loss train_loss train/loss training_loss ppl train_ppl perplexity";
   if (std::ranges::any_of(record.fields, is_finite_loss)) {
     gap_ = {.last_step = step,
             .longest_earlier = gap_.follows_loss ? std::max(gap_.longest_earlier, gap_.steps) : 0,

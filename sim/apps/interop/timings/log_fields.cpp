@@ -210,9 +210,9 @@ bool has_spaced_multiplier(std::string_view text, const FieldMeaning& named) {
   return !is_next_name && (is_rate || text_after(unit, "/"));
 }
 
-/// Takes the sign or the word of a percentage that follows a number with the meaning `named`,
-/// unless it begins the next name, as in "%mfu", "percent_done" or "peak_gib=52 % done: 10".
-bool take_percent(std::string_view& text, const FieldMeaning& named) {
+/// Takes blanks and the sign or the word of a percentage, unless it begins the next name, as in
+/// "%mfu" or "percent_done".
+bool take_percent(std::string_view& text) {
   std::string_view rest = text.substr(std::min(text.find_first_not_of(" \t"), text.size()));
   const bool is_spaced = rest.size() < text.size();
   const std::string lower = lower_case(rest.substr(0, 10));
@@ -220,11 +220,7 @@ bool take_percent(std::string_view& text, const FieldMeaning& named) {
     if (is_spaced && lower.starts_with(word)) {
       rest.remove_prefix(word.size());
       const char next = char_at(rest, 0);
-      const auto end = std::ranges::find_if_not(rest, [](char c) {
-        return is_ascii_letter(c) || c == ' ' || c == '_' || c == ':' || c == '=';
-      });
-      if (is_ascii_letter(next) || next == '_' || next == '=' || (next == ':' && word != "%") ||
-          (named.unit.scale > 0 && end != rest.end() && is_ascii_digit(*end)))
+      if (is_ascii_letter(next) || next == '_' || next == '=' || (next == ':' && word != "%"))
         return false;
       text = rest;
       return true;
@@ -268,7 +264,7 @@ const FieldMeaning& FieldScanner::meaning(std::string_view label, std::string_vi
 
 const FieldMeaning& FieldScanner::take_suffix(std::string_view label, const FieldMeaning& named,
                                               double value, std::string_view& text) {
-  if (named.role == FieldRole::kMemory && value < 1000 && take_percent(text, named))
+  if (named.role == FieldRole::kMemory && value < 1000 && take_percent(text))
     return meaning(label, "%");
   if (has_spaced_multiplier(text, named)) text.remove_prefix(1);
   std::size_t attached = end_of_unit(text, 0);
@@ -353,14 +349,11 @@ std::optional<LogField> FieldScanner::take_field(std::string_view label, std::st
   LogField field{.value = number.value, .resolution = number.resolution};
   std::string_view rest = text;
   skip_blanks(rest);
-  // The unit of "mem 45.0/79.6 GB" follows the capacity.
-  if ((field.resolution == 1 || named.role == FieldRole::kMemory) &&
-      (take_prefix(rest, "/") || take_prefix(rest, "of "))) {
+  if (field.resolution == 1 && (take_prefix(rest, "/") || take_prefix(rest, "of "))) {
     skip_blanks(rest);
     if (digits_at(rest) > 0) {
-      double total = numbers_.take(rest, named, NumberPlace::kText).value;
-      total *= take_multiplier_of_total(rest, named);
-      if (field.resolution == 1) field.total = total;
+      field.total = numbers_.take(rest, named, NumberPlace::kText).value;
+      field.total *= take_multiplier_of_total(rest, named);
       text = rest;
     }
   }

@@ -90,10 +90,12 @@ std::string sustained_text(const Assessment& assessment) {
                                          : "That is the time of the last steps.";
 }
 
-/// Returns the first failure among `all` as a sentence, or "".
+/// Returns the first failure among `all` as a sentence, or "". Certain failures come first.
 std::string first_failure_text(std::span<const Assessment> all) {
-  for (const Assessment& one : all)
-    if (!one.failure.empty()) return one.run->name + " fails the check: " + one.failure + ".";
+  for (const bool is_in_doubt : {false, true})
+    for (const Assessment& one : all)
+      if (!one.failure.empty() && one.run->times.is_failure_in_doubt == is_in_doubt)
+        return one.run->name + " fails the check: " + one.failure + ".";
   return "";
 }
 

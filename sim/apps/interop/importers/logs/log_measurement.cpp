@@ -139,10 +139,20 @@ void measure_peaks(std::span<const PeakReading> peaks, LogMeasurement& result) {
     for (const PeakReading& peak : peaks)
       if (peak.kind == name && peak.bytes > largest.bytes) largest = peak;
     const Bytes size(std::llround(largest.bytes));
-    if (figures.peak_memory > Bytes(0) && kind == MemoryKind::kReserved &&
-        size >= figures.peak_memory)
+    const bool has_peak = figures.peak_memory > Bytes(0);
+    if (size == Bytes(0) ||
+        (has_peak && (kind != MemoryKind::kReserved || size < figures.peak_memory)))
+      continue;
+    if (largest.may_be_percentage)
+      result.notes.push_back(warning_note("assumed_memory_unit",
+                                          "no known unit follows the value of " + largest.field +
+                                              ", so it is taken as " + to_text(size) +
+                                              "; if that is right, add --measured-as " +
+                                              name_key(largest.field) + "=GiB"));
+    if (has_peak) {
       figures.reserved_memory = size;
-    if (figures.peak_memory > Bytes(0) || size == Bytes(0)) continue;
+      continue;
+    }
     figures.peak_memory = size;
     figures.memory_kind = kind;
     result.notes.push_back(source_note("measured_peak_memory",
@@ -150,10 +160,6 @@ void measure_peaks(std::span<const PeakReading> peaks, LogMeasurement& result) {
                                            (name.empty() ? "" : " " + name) + ", by " +
                                            largest.field,
                                        {{"peak_memory", to_text(size)}}));
-    if (largest.may_be_percentage)
-      result.notes.push_back(warning_note(
-          "assumed_memory_unit", largest.field + " has no unit, and is taken as " + to_text(size) +
-                                     "; add --measured-as GiB if it is no percentage"));
   }
 }
 
