@@ -366,7 +366,7 @@ class ExitCodes(Case):
     def test_a_peak_that_may_be_a_percentage_gets_a_warning(self) -> None:
         peak = f" peak_mem_allocated {self.blind['peak_memory_bytes'] / 2**30:.2f}\n"
         self.write("loop.log", loop_log(30 * [self.time]).replace("\n", peak))
-        self.assertIn("peak_mem_allocated=GiB", self.stepcast("predict job.json --measured loop.log").stderr)
+        self.assertIn("no known unit", self.stepcast("predict job.json --measured loop.log").stderr)
         stated = self.stepcast("predict job.json --measured loop.log --measured-as peak_mem_allocated=GiB")
         self.assertNotIn("no known unit", stated.stderr)
 

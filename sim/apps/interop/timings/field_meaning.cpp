@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "sim/base/plain_text.h"
+#include "sim/base/text_encoding.h"
 #include "sim/base/words.h"
 
 namespace stepcast {
@@ -218,8 +219,8 @@ std::string_view after_missing_values(std::string_view label) {
   std::size_t begin = 0;
   for (std::size_t at = lower.find(' '); at < lower.rfind(' '); at = lower.find(' ', at + 1))
     if (const std::size_t end = lower.find(' ', at + 1);
-        is_listed(lower.substr(at + 1, end - at - 1), "nan -nan inf null none") &&
-        (begin > 0 || is_listed(lower.substr(0, at), "*loss *ppl")))
+        is_listed(lower.substr(at + 1, end - at - 1), "nan -nan inf -inf null none") &&
+        (begin > 0 || is_listed(lower.substr(0, at), "*loss *ppl *perplexity")))
       begin = end + 1;
   return label.substr(begin);
 }

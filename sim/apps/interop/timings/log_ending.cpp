@@ -140,7 +140,7 @@ bool ends_with_other_work(std::string_view text) {
 /// Returns whether `text` gives null or NaN for a training loss or a perplexity whose name is in
 /// the list `names`.
 bool names_missing_loss(std::string_view text, std::string_view names) {
-  for (const std::string_view value : {"null", "nan", "NaN"})
+  for (const std::string_view value : {"null", "nan", "NaN", "NAN"})
     for (std::size_t at = 0; (at = text.find(value, at + 1)) != std::string_view::npos;) {
       std::string_view before = text.substr(0, at);
       const std::string name = lower_case(take_metric_name(before));
@@ -222,7 +222,9 @@ void LogEnding::check_missing_loss(const LogRecord& record, const RecordPlace& p
   const bool mentions_evaluation = record.mentions == StepInterval::Kind::kEvaluation;
   // A term such as "aux_loss" may always be null, beside a loss with a name that is not known.
   const std::string_view names =
-      gap_.follows_loss ? "*" : "loss train_loss train/loss training_loss ppl train_ppl perplexity";
+      gap_.follows_loss
+          ? "*"
+          : "loss train_loss train/loss training_loss ppl train_ppl train/ppl perplexity";
   if (std::ranges::any_of(record.fields, is_finite_loss)) {
     gap_ = {.last_step = step,
             .longest_earlier = gap_.follows_loss ? std::max(gap_.longest_earlier, gap_.steps) : 0,
@@ -379,7 +381,7 @@ std::optional<Note> LogEnding::warning() const {
   // A program may compute its loss only in some steps, and log null in between.
   if (gap_.steps < 2 * gap_.longest_earlier + kStepsOfTrend) return std::nullopt;
   Note doubt = note(kLossMissing, "the loss stays null or NaN", gap_.first_line);
-  doubt.text += "; if that is only a placeholder, give --measured the step time instead of the log";
+  doubt.text += "; if that is only a placeholder, give the step time instead of the log";
   return doubt;
 }
 

@@ -9,6 +9,7 @@
 #include "sim/apps/interop/timings/log_clocks.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/text_encoding.h"
+#include "sim/base/words.h"
 
 namespace stepcast {
 namespace {
