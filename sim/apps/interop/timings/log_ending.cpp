@@ -224,7 +224,7 @@ void LogEnding::check_missing_loss(const LogRecord& record, const RecordPlace& p
   const std::string_view names =
       gap_.follows_loss
           ? "*"
-          : "loss train_loss train/loss training_loss ppl train_ppl train/ppl perplexity";
+          : "loss train_loss train/loss training_loss ppl train_ppl train/ppl *perplexity";
   if (std::ranges::any_of(record.fields, is_finite_loss)) {
     gap_ = {.last_step = step,
             .longest_earlier = gap_.follows_loss ? std::max(gap_.longest_earlier, gap_.steps) : 0,
@@ -381,7 +381,8 @@ std::optional<Note> LogEnding::warning() const {
   // A program may compute its loss only in some steps, and log null in between.
   if (gap_.steps < 2 * gap_.longest_earlier + kStepsOfTrend) return std::nullopt;
   Note doubt = note(kLossMissing, "the loss stays null or NaN", gap_.first_line);
-  doubt.text += "; if that is only a placeholder, give the step time instead of the log";
+  doubt.text +=
+      "; if that is only a placeholder, give `predict --measured` the step time instead of the log";
   return doubt;
 }
 

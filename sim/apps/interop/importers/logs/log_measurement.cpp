@@ -144,11 +144,11 @@ void measure_peaks(std::span<const PeakReading> peaks, LogMeasurement& result) {
         (has_peak && (kind != MemoryKind::kReserved || size < figures.peak_memory)))
       continue;
     if (largest.may_be_percentage)
-      result.notes.push_back(warning_note(
-          "assumed_memory_unit",
-          "no known unit follows the value of " + largest.field + ", so it is taken as " +
-              to_text(size) +
-              "; if that is wrong, name the peak with --measured-as FIELD=UNIT, or type it"));
+      result.notes.push_back(warning_note("assumed_memory_unit",
+                                          "no known unit follows the value of " + largest.field +
+                                              ", so it is taken as " + to_text(size) +
+                                              "; if that is wrong, give `predict --measured` the "
+                                              "step time and the peak instead of the log"));
     if (has_peak) {
       figures.reserved_memory = size;
       continue;
