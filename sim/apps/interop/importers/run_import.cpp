@@ -34,7 +34,6 @@
 #include "sim/base/file_pieces.h"
 #include "sim/base/messages/problem_codes.h"
 #include "sim/base/output/output_path.h"
-#include "sim/base/plain_text.h"
 #include "sim/base/words.h"
 #include "sim/predict/load/load_scenario.h"
 #include "sim/predict/result/expectation.h"
@@ -451,7 +450,7 @@ LogMeasurement logged_measurement(const RunInput& input, const FrameworkOptions&
         memory_ratio_of(failed, predict_memory(scenario)) == 0) {
       figures.peak_memory = figures.reserved_memory = Bytes(0);
       std::erase_if(logged.notes, [](const Note& note) {
-        return is_listed(note.code, "measured_peak_memory assumed_memory_unit");
+        return is_one_of(note.code, {"measured_peak_memory", "assumed_memory_unit"});
       });
     }
     return logged;

@@ -90,26 +90,31 @@ std::string sustained_text(const Assessment& assessment) {
                                          : "That is the time of the last steps.";
 }
 
-/// Returns the first failure among `all` as a sentence, or "". Certain failures come first.
-std::string first_failure_text(std::span<const Assessment> all) {
+/// Returns the first of `all` that `has_failed`, or null. Certain failures come first.
+const Assessment* first_failed(std::span<const Assessment> all, const auto& has_failed) {
   for (const bool is_in_doubt : {false, true})
     for (const Assessment& one : all)
-      if (!one.failure.empty() && one.run->times.is_failure_in_doubt == is_in_doubt)
-        return one.run->name + " fails the check: " + one.failure + ".";
-  return "";
+      if (has_failed(one) && one.run->times.is_failure_in_doubt == is_in_doubt) return &one;
+  return nullptr;
+}
+
+/// Returns the failure of a check, or else one that a log shows, as a sentence, or "".
+std::string first_failure_text(std::span<const Assessment> all) {
+  const auto fails_check = [](const Assessment& one) { return !one.failure.empty(); };
+  if (const Assessment* const one = first_failed(all, fails_check))
+    return one->run->name + " fails the check: " + one->failure + ".";
+  const auto logs_failure = [](const Assessment& one) { return !one.run->times.failure.empty(); };
+  const Assessment* const one = first_failed(all, logs_failure);
+  if (one == nullptr || all.front().decisive_verdict().out_of_memory) return "";
+  const RunTimes& times = one->run->times;
+  return one->run->name + (times.is_failure_in_doubt ? " may have failed: " : " has failed: ") +
+         times.failure + ".";
 }
 
 void add_verdict_title(Document& document, std::span<const Assessment> all) {
   const Verdict& verdict = all.front().decisive_verdict();
   // A tolerance or another run can fail a check that the interval of this run would pass.
-  std::string failure = verdict.is_inside() ? first_failure_text(all) : "";
-  for (const bool is_in_doubt : {false, true})
-    for (const Assessment& one : all)
-      if (const RunTimes& times = one.run->times; failure.empty() && !times.failure.empty() &&
-                                                  times.is_failure_in_doubt == is_in_doubt &&
-                                                  !verdict.out_of_memory && verdict.is_inside())
-        failure = one.run->name + (is_in_doubt ? " may have failed: " : " has failed: ") +
-                  times.failure + ".";
+  const std::string failure = verdict.is_inside() ? first_failure_text(all) : "";
   document.title(failure.empty() ? verdict_headline(verdict) : failure);
   document.subtitle(sustained_text(all.front()));
 }
