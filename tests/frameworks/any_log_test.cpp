@@ -541,11 +541,28 @@ TEST(AnyLog, PlaceholdersAfterTheLastLossProveNoFailure) {
                            R"({"step": $n(10,300), "best_ppl": NaN, "lr": 0.1})"})
     EXPECT_EQ(codes(line), "") << line;
   // The counter goes on without a loss, and no name can show whether these lines are steps.
-  for (const char* line : {R"({"step": $n(10,300), "loss": null, "step_time": null, "mmlu": 0.5})",
-                           R"({"step": $n(10,300), "loss": null, "predict_step_time": 0.5})",
-                           R"({"step": $n(10,300), "loss": null, "robust_acc_l_inf": 0.5})",
-                           "step=$n(10,300) loss=null 512/1024"})
+  for (const char* line :
+       {R"({"step": $n(10,300), "loss": null, "step_time": null, "mmlu": 0.5})",
+        R"({"step": $n(10,300), "loss": null, "predict_step_time": 0.5})",
+        R"({"step": $n(10,300), "loss": null, "robust_acc_l_inf": 0.5})",
+        R"({"step": $n(10,300), "loss": null, "mmlu": 0.5, "_runtime": $n(9,700)})",
+        R"({"step": $n(10,300), "loss": null, "predict_steps_per_second": 5.1})",
+        R"({"step": $n(10,300), "event": "upload", "loss": null, "size": 5})",
+        "step=$n(10,300) loss=null 512/1024"})
     EXPECT_EQ(codes(line), "loss_missing") << line;
+  // The only timer may be a clock, which other reports have too.
+  const std::string steps =
+      expanded_reports(R"({"step": $n(1), "loss": 3.1, "lr": 0.1, "_runtime": $n(2)})"
+                       "\n");
+  for (const std::string line :
+       {R"({"step": $n(1), "loss": null, "mmlu": 0.5, "_runtime": $n(2)})",
+        R"({"step": $n(1), "loss": null, "finance": 5, "_runtime": $n(2)})",
+        R"({"step": $n(1), "loss": null, "准确率": 0.5, "_runtime": $n(2)})",
+        "step=$n(1) loss=null mmlu=0.5 _runtime=$n(2)",
+        R"({"step": $n(1), "loss": null, "event": "upload"})"})
+    EXPECT_EQ(warning_codes(measured_text(steps + expanded_reports(line + '\n', 31, 35))),
+              "loss_missing")
+        << line;
 }
 
 TEST(AnyLog, TheWorstEndingOfTwoFilesCounts) {
