@@ -503,6 +503,11 @@ TEST(AnyLog, ALossThatStaysNullOrAPerplexityThatStaysNanPutsTheRunInDoubt) {
         {R"({"step": $n(1), "loss": @, "best_loss": 3.0, "time": 2.01})", "null"},
         {R"({"step": $n(1), "loss": @, "nan_loss": 1, "time": 2.01})", "null"},
         {R"({"step": $n(1), "loss": @, "eval_loss": null, "time": 2.01})", "null"},
+        {"step $n(1) loss @ aux_loss 0.01 step_time 2.01s", "null"},
+        {R"({"step": $n(1), "kl_loss": 0.1, "train/loss": @, "time": 2.01})", "null"},
+        {"step: $n(1) lm loss: @ aux loss: 0.01 step_time: 2.01s", "null"},
+        {"step $n(1) ppl @ loss_weight 1.0 loss_tokens 4096 step_time 2.01s", "nan"},
+        {"step $n(1) ppl @ step_time 2.01s", "inf"},
         {"step $n(1) step_time 2.01s train_ppl @ lr 0.001", "-nan"}}) {
     const auto steps = [line = std::string(format) + '\n'](const char* value, int first, int last) {
       return expanded_reports(std::string(line).replace(line.find('@'), 1, value), first, last);
@@ -526,6 +531,16 @@ TEST(AnyLog, ALossThatStaysNullOrAPerplexityThatStaysNanPutsTheRunInDoubt) {
       sparse += steps(step % 10 == 1 ? "3.1" : missing, step, step);
     EXPECT_EQ(warning_codes(measured_text(sparse)), "");
   }
+}
+
+TEST(AnyLog, NeitherAnEvaluationNorARestartHidesAMissingLoss) {
+  const std::string start = expanded_reports("step $n(1) loss 3.1 step_time 2.0s\n");
+  const auto nulls = [](int first) {
+    return expanded_reports("step $n(1) loss null step_time 2.0s\n", first, first + 5);
+  };
+  EXPECT_EQ(warning_codes(measured_text(start + nulls(31) + "step 36 val_ppl nan loss 3.3\n")),
+            "loss_missing");
+  EXPECT_EQ(warning_codes(measured_text(start + nulls(21))), "loss_missing");
 }
 
 TEST(AnyLog, PlaceholdersAfterTheLastLossProveNoFailure) {

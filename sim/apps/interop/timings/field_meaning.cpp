@@ -212,20 +212,34 @@ std::string without_false_units(const std::string& name) {
   return result;
 }
 
-/// Returns the last name of "val_loss nan acc nan step_time". Elsewhere than after a loss, such a
-/// word may belong to the name, as in "number of nan iterations".
-std::string_view after_missing_values(std::string_view label) {
-  const std::string lower = lower_case(label);
-  std::size_t begin = 0;
-  for (std::size_t at = lower.find(' '); at < lower.rfind(' '); at = lower.find(' ', at + 1))
-    if (const std::size_t end = lower.find(' ', at + 1);
-        is_listed(lower.substr(at + 1, end - at - 1), "nan -nan inf -inf null none") &&
-        (begin > 0 || is_listed(lower.substr(0, at), "*loss *ppl *perplexity")))
-      begin = end + 1;
-  return label.substr(begin);
+LossRank rank_of_loss(const NameWords& words, const FieldMeaning& meaning) {
+  // The added word makes a perplexity count as a loss.
+  if (meaning.role != FieldRole::kLoss || !names_training_loss(meaning.name + " loss"))
+    return LossRank::kNone;
+  if (has_listed_word(words, "aux* z zloss balanc* router nan null") ||
+      is_listed(words.back(), "weight* coef* tokens count"))
+    return LossRank::kAuxiliary;
+  const bool is_plain = std::ranges::all_of(words, [](const std::string& word) {
+    return is_listed(word, "loss train training total per") || is_listed(word, kAverageWords);
+  });
+  return is_plain ? LossRank::kPlain : LossRank::kNamed;
 }
 
 }  // namespace
+
+bool names_training_loss(std::string_view name) {
+  std::string words = lower_case(name);
+  std::ranges::replace_if(
+      words, [](char c) { return !is_ascii_letter(c); }, ' ');
+  bool is_loss = false;
+  for (const std::string& word : split_at(words, " ")) {
+    if (is_listed(word,
+                  "best* lowest min max prev* scale* clip* threshold eval* val valid* test if"))
+      return false;
+    is_loss |= is_listed(word, "*loss loss* nll xent");
+  }
+  return is_loss;
+}
 
 double take_multiplier(std::string_view& suffix) {
   constexpr std::pair<std::string_view, double> kMultipliers[] = {
@@ -246,7 +260,6 @@ FieldMeaning field_meaning(std::string_view label, std::string_view suffix) {
   meaning.multiplier = label == "kimg" ? 1e3 : take_multiplier(suffix);
   // In "time (data): 2.0 (0.1)", the name in parentheses belongs to the second number.
   if (label == "time (data)") label = "time";
-  label = after_missing_values(label);
   if (suffix.starts_with(' ')) suffix.remove_prefix(1);
   const MeasuredUnit after = unit_named(suffix);
   const bool is_count = is_listed(suffix, "batch batches steps iters iterations updates epoch");
@@ -267,6 +280,7 @@ FieldMeaning field_meaning(std::string_view label, std::string_view suffix) {
       (has_listed_word(words, "dev") && !is_listed(meaning.key, "*_per_*_per_dev"));
   meaning.unit = filled_unit(after, unit_named(metric));
   meaning.role = role_of_field(words, meaning);
+  meaning.loss_rank = rank_of_loss(words, meaning);
   meaning.has_plain_name &= !label.empty();
   // A program may switch between "980 ms/step", "1.2 s/step" and "0.8 it/s" for one field.
   if (label.empty() && meaning.clarity == FieldMeaning::Clarity::kPerStep &&

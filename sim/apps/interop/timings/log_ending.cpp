@@ -128,36 +128,9 @@ std::string_view take_metric_name(std::string_view& text) {
   return take_last_name(text);
 }
 
-bool names_loss_or_perplexity(const std::string& name) {
-  return is_nonfinite_loss(is_listed(name, "*ppl *perplexity") ? name + " loss" : name, "nan");
-}
-
 /// Returns whether the last word of `text` makes the loss after it a record or an evaluation's.
 bool ends_with_other_work(std::string_view text) {
   return is_listed(lower_case(take_last_name(text)), "best lowest eval* val valid* test if");
-}
-
-/// Returns whether `text` gives null or NaN for a training loss or a perplexity whose name is in
-/// the list `names`.
-bool names_missing_loss(std::string_view text, std::string_view names) {
-  for (const std::string_view value : {"null", "nan", "NaN", "NAN"})
-    for (std::size_t at = 0; (at = text.find(value, at + 1)) != std::string_view::npos;) {
-      std::string_view before = text.substr(0, at);
-      const std::string name = lower_case(take_metric_name(before));
-      if (is_listed(name, names) && names_loss_or_perplexity(name) && !ends_with_other_work(before))
-        return true;
-    }
-  return false;
-}
-
-bool is_finite_loss(const LogField& field) {
-  if (field.meaning->role != FieldRole::kLoss) return false;
-  // In "aux_loss=null loss=3.1", the missing value begins the next number's name.
-  std::string name = lower_case(field.meaning->name);
-  for (const std::string_view value : {"nan ", "null "})
-    if (const std::size_t at = name.rfind(value); at != std::string::npos)
-      name.erase(0, at + value.size());
-  return !has_any_phrase(name, {"nan", "null"}) && names_loss_or_perplexity(name);
 }
 
 /// Returns whether `text` has a tag such as "[W]", "[WARN]" or PyTorch's "[W304 ...]".
@@ -170,21 +143,10 @@ bool has_warning_tag(std::string_view text) {
 }  // namespace
 
 bool is_nonfinite_loss(std::string_view name, std::string_view value) {
-  if (value.empty() || is_ascii_digit(value[0]) ||
-      !is_listed(lower_case(value), "nan -nan nan/nan inf -inf infinity -infinity"))
-    return false;
-  std::string words = lower_case(name);
-  std::ranges::replace_if(
-      words, [](char c) { return !is_ascii_letter(c); }, ' ');
-  bool is_loss = false;
-  for (const std::string& word : split_at(words, " ")) {
-    // Records, limits and the results of evaluations start as placeholders.
-    if (is_listed(word,
-                  "best* lowest min max prev* scale* clip* threshold eval* val valid* test if"))
-      return false;
-    is_loss |= is_listed(word, "*loss loss* nll xent");
-  }
-  return is_loss;
+  // Records, limits and the results of evaluations start as placeholders.
+  return !value.empty() && !is_ascii_digit(value[0]) &&
+         is_listed(lower_case(value), "nan -nan nan/nan inf -inf infinity -infinity") &&
+         names_training_loss(name);
 }
 
 void LogEnding::check_losses(std::string_view text, std::int64_t line) {
@@ -220,21 +182,26 @@ void LogEnding::check_missing_loss(const LogRecord& record, const RecordPlace& p
   const auto step =
       place.counter ? std::pair(place.epoch, record.fields[*place.counter].value) : gap_.last_step;
   const bool mentions_evaluation = record.mentions == StepInterval::Kind::kEvaluation;
-  // A term such as "aux_loss" may always be null, beside a loss with a name that is not known.
-  const std::string_view names =
-      gap_.follows_loss
-          ? "*"
-          : "loss train_loss train/loss training_loss ppl train_ppl train/ppl *perplexity";
-  if (std::ranges::any_of(record.fields, is_finite_loss)) {
+  const bool is_other_work = mentions_evaluation && !gap_.steps_mention_evaluation;
+  LossRank finite = LossRank::kNone;
+  if (record.has_loss || !is_other_work)
+    for (const LogField& field : record.fields) finite = std::max(finite, field.meaning->loss_rank);
+  if (finite > LossRank::kNone && finite >= std::max(record.missing_loss, gap_.rank))
     gap_ = {.last_step = step,
             .longest_earlier = gap_.follows_loss ? std::max(gap_.longest_earlier, gap_.steps) : 0,
-            .follows_loss = true,
-            .steps_mention_evaluation = mentions_evaluation};
-  } else if (step > gap_.last_step && (!mentions_evaluation || gap_.steps_mention_evaluation) &&
-             names_missing_loss(record.text, names)) {
-    gap_.last_step = step;
-    if (gap_.steps++ == 0) gap_.first_line = record.line;
-  }
+            .follows_loss = true};
+  if (finite > LossRank::kNone) gap_.steps_mention_evaluation = mentions_evaluation;
+  // A term such as "aux_loss" may always be null, beside a loss with a name that is not known.
+  if (record.missing_loss <=
+          std::max(finite, gap_.follows_loss ? LossRank::kNone : LossRank::kAuxiliary) ||
+      is_other_work)
+    return;
+  // An earlier step with a time shows a restart. One without may be the result of a checkpoint.
+  const bool has_time = record.find(FieldRole::kSpeed) || record.find(FieldRole::kTimeStamp);
+  if (has_time ? step == gap_.last_step : step <= gap_.last_step) return;
+  gap_.last_step = step;
+  gap_.rank = std::max(gap_.rank, record.missing_loss);
+  if (gap_.steps++ == 0) gap_.first_line = record.line;
 }
 
 LogEnding::Sign LogEnding::sign_in(std::string_view text, bool has_metrics) const {

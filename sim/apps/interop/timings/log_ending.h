@@ -33,8 +33,8 @@ class LogEnding {
   void add(std::string_view text, std::int64_t line, bool has_metrics, double clock = NAN);
   /// Looks for a loss that is not finite in any line.
   void check_losses(std::string_view text, std::int64_t line);
-  /// Looks for a loss that is null, or a perplexity that is NaN. Both are also placeholders, so
-  /// they count only if no finite loss returns, and even then prove no failure.
+  /// Looks for a loss that is null, or a perplexity that is not finite. Both are also placeholders,
+  /// so they count only if no finite loss returns, and even then prove no failure.
   void check_missing_loss(const LogRecord& record, const RecordPlace& place);
   /// `line` is 0 in a binary file.
   void note_nonfinite_loss(std::int64_t line) { nonfinite_line_ = nonfinite_line_.value_or(line); }
@@ -75,7 +75,8 @@ class LogEnding {
   struct LossGap {
     std::pair<double, double> last_step = {};  ///< an epoch and a count
     std::int64_t first_line = 0, steps = 0, longest_earlier = 0;
-    bool follows_loss = false;  ///< A finite loss precedes the gap.
+    LossRank rank = LossRank::kNone;  ///< A finite loss of a lower rank does not end the gap.
+    bool follows_loss = false;        ///< A finite loss precedes the gap.
     /// With fixed keys such as "eval_loss", every step mentions an evaluation. A report with a
     /// finite loss shows whether that is so.
     bool steps_mention_evaluation = true;

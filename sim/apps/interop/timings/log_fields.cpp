@@ -236,6 +236,16 @@ std::size_t integer_digits_at(std::string_view text, std::size_t at) {
   return char_at(text, at + digits) == '.' && digits_at(text, at + digits + 1) > 0 ? 0 : digits;
 }
 
+/// Returns the start of `word` in lower case if it stands for a missing number, or else "". A
+/// program may print the next name right after "nan".
+std::string missing_value_in(std::string_view word) {
+  static constexpr CharacterSet kInitials("inIN");
+  if (word.size() < 3 || !kInitials.has(word[0])) return "";
+  const std::string lower = lower_case(word);
+  if (lower == "null" || lower == "none" || lower == "inf" || lower == "infinity") return lower;
+  return lower.starts_with("nan") ? "nan" : "";
+}
+
 }  // namespace
 
 const LogField* LogRecord::find(FieldRole role) const {
@@ -545,14 +555,44 @@ std::size_t FieldScanner::scan_number(std::string_view& text, std::size_t at, Lo
   return 0;
 }
 
+/// Removes `text` up to the end of `word` if that is a value such as "nan", which would otherwise
+/// pass its name on to the next number. The name must be that of a loss or an evaluation, or follow
+/// another such value, because these words also occur within names, as in "number of nan
+/// iterations".
+bool FieldScanner::take_missing_value(std::string_view& text, std::string_view word,
+                                      bool follows_missing, LogRecord& record) {
+  const auto at = static_cast<std::size_t>(word.data() - text.data());
+  const std::string value = missing_value_in(word);
+  if (value.empty() || char_at(text, at + word.size()) == '_' || char_at(text, at - 1) == '_')
+    return false;
+  constexpr std::size_t kMaxLookBack = 256;
+  const std::size_t look_back = std::min(at, kMaxLookBack);
+  const FieldMeaning& named = meaning(label_in(text.substr(at - look_back, look_back)));
+  // The "inf" of "val inf time" stands for inference.
+  const bool is_clear = word.size() == value.size() && value != "inf";
+  if (named.role != FieldRole::kLoss && !is_listed(named.key, "*loss *ppl *perplexity") &&
+      !(is_clear && (named.is_of_evaluation || follows_missing)))
+    return false;
+  // Serializers of JSON write NaN as null, but Python never prints it as None.
+  if (value != "none") record.missing_loss = std::max(record.missing_loss, named.loss_rank);
+  text.remove_prefix(at + value.size());
+  return true;
+}
+
 void FieldScanner::scan(std::string_view text, LogRecord& record) {
   const std::optional<std::string> english = with_english_terms(text);
   if (english) text = *english;
+  bool follows_missing = false;
   for (std::size_t at = 0; at < text.size();) {
     if (is_ascii_letter(text[at])) {
       const std::size_t begin = at;
       while (is_ascii_letter(char_at(text, at))) ++at;
       const std::string_view word = text.substr(begin, at - begin);
+      if (take_missing_value(text, word, follows_missing, record)) {
+        follows_missing = true;
+        at = 0;
+        continue;
+      }
       // A word in a path or a host name, such as "runs/test-3", mentions nothing.
       if (char_at(text, begin - 1) != '/' && char_at(text, at) != '-')
         record.mentions = std::max(record.mentions, pause_named(word));
@@ -565,6 +605,7 @@ void FieldScanner::scan(std::string_view text, LogRecord& record) {
         at += integer_digits_at(text, at);
     } else if (is_ascii_digit(text[at])) {
       at = scan_number(text, at, record);
+      follows_missing = false;
     } else {
       ++at;
     }

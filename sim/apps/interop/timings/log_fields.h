@@ -34,6 +34,8 @@ struct LogRecord {
   std::vector<LogField> fields = {};
   /// The interruption of training that a word mentions; kTraining: none.
   StepInterval::Kind mentions = StepInterval::Kind::kTraining;
+  /// The highest rank of a loss whose value is null, NaN or infinite.
+  LossRank missing_loss = LossRank::kNone;
   bool has_loss = false;       ///< A training loss precedes any mention of evaluation.
   bool is_bar = false;         ///< The record begins with tqdm's counter, elapsed time and speed.
   std::string_view text = {};  ///< the line, or empty in a binary file
@@ -62,6 +64,8 @@ class FieldScanner {
 
  private:
   std::size_t scan_number(std::string_view& text, std::size_t at, LogRecord& record);
+  bool take_missing_value(std::string_view& text, std::string_view word, bool follows_missing,
+                          LogRecord& record);
   std::string take_inner_count(std::string_view label, bool is_bracketed, std::string_view& text,
                                LogRecord& record);
   bool continues_name(std::string_view label, std::string_view text);
