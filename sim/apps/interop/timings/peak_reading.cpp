@@ -54,7 +54,10 @@ std::vector<PeakReading> read_peaks(const LoggedTimes& log, const TimedJob& job,
     double stated_scale = 0;
     for (const StatedReading& reading : known) {
       if (reading.field != meaning.key) continue;
-      meaning.unit = filled_unit(meaning.unit, reading.unit);
+      // No GPU has a tebibyte, so another program has used this name for a smaller unit.
+      MeasuredUnit usual = reading.unit;
+      if (value * usual.scale > 0x1p40) usual.scale = 0;
+      meaning.unit = filled_unit(meaning.unit, usual);
       is_peak = true;
     }
     for (const StatedReading& reading : stated) {
