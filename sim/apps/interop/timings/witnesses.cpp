@@ -382,11 +382,15 @@ std::optional<Witness> deciding_witness(const SeriesTimeline& timeline,
                !meaning.may_be_clock && other.seconds() > result.seconds() &&
                witness.reading_near(result.seconds(), kNearby) == nullptr) {
       // Beside the times of the forward and backward passes, "step time" may be the optimizer's.
+      const std::string rival =
+          meaning.key == first.meaning.key
+              ? "another field of that name is longer; to use that time instead, give it to "
+                "`predict --measured`"
+              : quoted_field(meaning.name) +
+                    " is longer; to use that field instead, add --measured-as " + meaning.key;
       notes.push_back(warning_note(
           "timers_differ",
-          quoted_field(first.meaning.name) + " is taken for the step time, but " +
-              quoted_field(meaning.name) +
-              " is longer; to use that field instead, add --measured-as " + meaning.key,
+          quoted_field(first.meaning.name) + " is taken for the step time, but " + rival,
           {{"field", meaning.key}}));
     }
   }
