@@ -507,6 +507,7 @@ TEST(AnyLog, ALossThatStaysNullOrAPerplexityThatStaysNanPutsTheRunInDoubt) {
         {R"({"step": $n(1), "kl_loss": 0.1, "train/loss": @, "time": 2.01})", "null"},
         {"step: $n(1) lm loss: @ aux loss: 0.01 step_time: 2.01s", "null"},
         {"step $n(1) ppl @ loss_weight 1.0 loss_tokens 4096 step_time 2.01s", "nan"},
+        {"step $n(1) loss @ avg_loss 3.0 step_time 2.01s", "null"},
         {"step $n(1) ppl @ step_time 2.01s", "inf"},
         {"step $n(1) step_time 2.01s train_ppl @ lr 0.001", "-nan"}}) {
     const auto steps = [line = std::string(format) + '\n'](const char* value, int first, int last) {

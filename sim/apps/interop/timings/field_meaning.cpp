@@ -220,7 +220,7 @@ LossRank rank_of_loss(const NameWords& words, const FieldMeaning& meaning) {
       is_listed(words.back(), "weight* coef* tokens count"))
     return LossRank::kAuxiliary;
   const bool is_plain = std::ranges::all_of(words, [](const std::string& word) {
-    return is_listed(word, "loss train training total per") || is_listed(word, kAverageWords);
+    return is_listed(word, "loss train training total per");
   });
   return is_plain ? LossRank::kPlain : LossRank::kNamed;
 }

@@ -347,7 +347,7 @@ std::optional<Note> LogEnding::warning() const {
   if (nonfinite_line_) return note(kLossNotFinite, "the loss is not finite", *nonfinite_line_);
   // A program may compute its loss only in some steps, and log null in between.
   if (gap_.steps < 2 * gap_.longest_earlier + kStepsOfTrend) return std::nullopt;
-  Note doubt = note(kLossMissing, "the loss stays null or NaN", gap_.first_line);
+  Note doubt = note(kLossMissing, "the loss stays null or not finite", gap_.first_line);
   doubt.text +=
       "; if that is only a placeholder, give `predict --measured` the step time instead of the log";
   return doubt;
