@@ -504,10 +504,13 @@ TEST(AnyLog, ALossThatStaysNullOrAPerplexityThatStaysNanPutsTheRunInDoubt) {
         {R"({"step": $n(1), "loss": @, "nan_loss": 1, "time": 2.01})", "null"},
         {R"({"step": $n(1), "loss": @, "eval_loss": null, "time": 2.01})", "null"},
         {"step $n(1) loss @ aux_loss 0.01 step_time 2.01s", "null"},
-        {R"({"step": $n(1), "kl_loss": 0.1, "train/loss": @, "time": 2.01})", "null"},
+        {R"({"step": $n(1), "box_loss": 0.1, "train/loss": @, "time": 2.01})", "null"},
         {"step: $n(1) lm loss: @ aux loss: 0.01 step_time: 2.01s", "null"},
         {"step $n(1) ppl @ loss_weight 1.0 loss_tokens 4096 step_time 2.01s", "nan"},
         {"step $n(1) loss @ avg_loss 3.0 step_time 2.01s", "null"},
+        {"step $n(1) step_time 2.01s data_time null loss @", "null"},
+        {"step $n(1) step_time 2.01s clipped False loss @", "null"},
+        {"step=$n(1) step_time=2.01s grad_norm=null loss=@ aux_loss=0.01", "null"},
         {"step $n(1) ppl @ step_time 2.01s", "inf"},
         {"step $n(1) step_time 2.01s train_ppl @ lr 0.001", "-nan"}}) {
     const auto steps = [line = std::string(format) + '\n'](const char* value, int first, int last) {
@@ -534,7 +537,7 @@ TEST(AnyLog, ALossThatStaysNullOrAPerplexityThatStaysNanPutsTheRunInDoubt) {
   }
 }
 
-TEST(AnyLog, NeitherAnEvaluationNorARestartHidesAMissingLoss) {
+TEST(AnyLog, OtherLinesDoNotHideAMissingLoss) {
   const std::string start = expanded_reports("step $n(1) loss 3.1 step_time 2.0s\n");
   const auto nulls = [](int first) {
     return expanded_reports("step $n(1) loss null step_time 2.0s\n", first, first + 5);
@@ -542,6 +545,15 @@ TEST(AnyLog, NeitherAnEvaluationNorARestartHidesAMissingLoss) {
   EXPECT_EQ(warning_codes(measured_text(start + nulls(31) + "step 36 val_ppl nan loss 3.3\n")),
             "loss_missing");
   EXPECT_EQ(warning_codes(measured_text(start + nulls(21))), "loss_missing");
+  // The steps come to repeat the latest evaluation, or each follows a line with another term.
+  for (const std::string format : {"step $n(1) step_time 2.0s val_loss 3.3 loss ",
+                                   "step $n(1) aux_loss 0.01\nstep $n(1) step_time 2.0s loss "}) {
+    const std::string healthy = start + expanded_reports(format + "3.1\n", 31, 40);
+    EXPECT_FALSE(measured_text(healthy).times.is_failure_in_doubt) << format;
+    EXPECT_TRUE(measured_text(healthy + expanded_reports(format + "null\n", 41, 45))
+                    .times.is_failure_in_doubt)
+        << format;
+  }
 }
 
 TEST(AnyLog, PlaceholdersAfterTheLastLossProveNoFailure) {

@@ -213,10 +213,17 @@ std::string without_false_units(const std::string& name) {
 }
 
 LossRank rank_of_loss(const NameWords& words, const FieldMeaning& meaning) {
+  // The name of the last number in "grad_norm null loss 3.1" begins with a field that has none.
+  const std::string spaced = ' ' + lower_case(meaning.name);
+  for (const std::string_view value :
+       {" nan ", " inf ", " null ", " none ", " n/a ", " true ", " false "})
+    if (const std::size_t at = spaced.rfind(value); at != std::string::npos)
+      return field_meaning(meaning.name.substr(at + value.size() - 1), "").loss_rank;
   // The added word makes a perplexity count as a loss.
   if (meaning.role != FieldRole::kLoss || !names_training_loss(meaning.name + " loss"))
     return LossRank::kNone;
-  if (has_listed_word(words, "aux* z zloss balanc* router nan null") ||
+  // "nan_loss" counts losses, and the word "per" stands for the slash of "train/loss".
+  if (has_listed_word(words, "aux* z zloss kl balanc* router nan") ||
       is_listed(words.back(), "weight* coef* tokens count"))
     return LossRank::kAuxiliary;
   const bool is_plain = std::ranges::all_of(words, [](const std::string& word) {
@@ -233,6 +240,7 @@ bool names_training_loss(std::string_view name) {
       words, [](char c) { return !is_ascii_letter(c); }, ' ');
   bool is_loss = false;
   for (const std::string& word : split_at(words, " ")) {
+    // Records, limits and the results of evaluations start as placeholders.
     if (is_listed(word,
                   "best* lowest min max prev* scale* clip* threshold eval* val valid* test if"))
       return false;

@@ -35,7 +35,7 @@ enum class FieldRole : std::uint8_t {
   kUpdateCounter,
 };
 
-/// How surely a name is that of the whole training loss.
+/// How surely a name is that of the whole training loss, in ascending order.
 enum class LossRank : std::uint8_t {
   kNone,
   kAuxiliary,  ///< "aux_loss", "loss_weight"

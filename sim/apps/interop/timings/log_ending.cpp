@@ -143,7 +143,6 @@ bool has_warning_tag(std::string_view text) {
 }  // namespace
 
 bool is_nonfinite_loss(std::string_view name, std::string_view value) {
-  // Records, limits and the results of evaluations start as placeholders.
   return !value.empty() && !is_ascii_digit(value[0]) &&
          is_listed(lower_case(value), "nan -nan nan/nan inf -inf infinity -infinity") &&
          names_training_loss(name);
@@ -183,24 +182,28 @@ void LogEnding::check_missing_loss(const LogRecord& record, const RecordPlace& p
       place.counter ? std::pair(place.epoch, record.fields[*place.counter].value) : gap_.last_step;
   const bool mentions_evaluation = record.mentions == StepInterval::Kind::kEvaluation;
   const bool is_other_work = mentions_evaluation && !gap_.steps_mention_evaluation;
+  const LossRank missing = record.missing_loss;
   LossRank finite = LossRank::kNone;
-  if (record.has_loss || !is_other_work)
-    for (const LogField& field : record.fields) finite = std::max(finite, field.meaning->loss_rank);
-  if (finite > LossRank::kNone && finite >= std::max(record.missing_loss, gap_.rank))
-    gap_ = {.last_step = step,
-            .longest_earlier = gap_.follows_loss ? std::max(gap_.longest_earlier, gap_.steps) : 0,
-            .follows_loss = true};
-  if (finite > LossRank::kNone) gap_.steps_mention_evaluation = mentions_evaluation;
+  for (const LogField& field : record.fields) finite = std::max(finite, field.meaning->loss_rank);
+  if (finite > LossRank::kNone) {
+    if (finite >= missing &&
+        (gap_.steps == 0 || (finite >= gap_.rank && (record.has_loss || !is_other_work))))
+      gap_ = {.last_step = step,
+              .longest_earlier = gap_.follows_loss ? std::max(gap_.longest_earlier, gap_.steps) : 0,
+              .rank = finite,
+              .follows_loss = true};
+    gap_.steps_mention_evaluation = mentions_evaluation;
+  }
   // A term such as "aux_loss" may always be null, beside a loss with a name that is not known.
-  if (record.missing_loss <=
-          std::max(finite, gap_.follows_loss ? LossRank::kNone : LossRank::kAuxiliary) ||
-      is_other_work)
+  if (missing <= finite || is_other_work || !place.counter ||
+      (missing == LossRank::kAuxiliary && !gap_.follows_loss))
     return;
   // An earlier step with a time shows a restart. One without may be the result of a checkpoint.
   const bool has_time = record.find(FieldRole::kSpeed) || record.find(FieldRole::kTimeStamp);
-  if (has_time ? step == gap_.last_step : step <= gap_.last_step) return;
+  if (step == gap_.last_step ? missing <= gap_.rank : step < gap_.last_step && !has_time) return;
   gap_.last_step = step;
-  gap_.rank = std::max(gap_.rank, record.missing_loss);
+  gap_.steps_mention_evaluation = mentions_evaluation;
+  gap_.rank = gap_.steps == 0 ? missing : std::max(gap_.rank, missing);
   if (gap_.steps++ == 0) gap_.first_line = record.line;
 }
 

@@ -75,10 +75,11 @@ class LogEnding {
   struct LossGap {
     std::pair<double, double> last_step = {};  ///< an epoch and a count
     std::int64_t first_line = 0, steps = 0, longest_earlier = 0;
-    LossRank rank = LossRank::kNone;  ///< A finite loss of a lower rank does not end the gap.
-    bool follows_loss = false;        ///< A finite loss precedes the gap.
-    /// With fixed keys such as "eval_loss", every step mentions an evaluation. A report with a
-    /// finite loss shows whether that is so.
+    /// The highest rank of the missing losses, or that of the finite one while there are none.
+    LossRank rank = LossRank::kNone;
+    bool follows_loss = false;  ///< A finite loss precedes the gap.
+    /// With fixed keys such as "eval_loss", every step mentions an evaluation. The latest report
+    /// with a finite loss, or of this gap, shows whether that is so.
     bool steps_mention_evaluation = true;
   };
 

@@ -556,9 +556,9 @@ std::size_t FieldScanner::scan_number(std::string_view& text, std::size_t at, Lo
 }
 
 /// Removes `text` up to the end of `word` if that is a value such as "nan", which would otherwise
-/// pass its name on to the next number. The name must be that of a loss or an evaluation, or follow
-/// another such value, because these words also occur within names, as in "number of nan
-/// iterations".
+/// pass its name on to the next number. The name must be that of a loss or an evaluation, or
+/// directly follow another such value, because these words also occur within names, as in "number
+/// of nan iterations".
 bool FieldScanner::take_missing_value(std::string_view& text, std::string_view word,
                                       bool follows_missing, LogRecord& record) {
   const auto at = static_cast<std::size_t>(word.data() - text.data());
@@ -567,11 +567,14 @@ bool FieldScanner::take_missing_value(std::string_view& text, std::string_view w
     return false;
   constexpr std::size_t kMaxLookBack = 256;
   const std::size_t look_back = std::min(at, kMaxLookBack);
-  const FieldMeaning& named = meaning(label_in(text.substr(at - look_back, look_back)));
+  const std::string_view label = label_in(text.substr(at - look_back, look_back));
+  const FieldMeaning& named = meaning(label);
+  const bool names_loss = named.loss_rank > LossRank::kNone || named.role == FieldRole::kLoss ||
+                          is_listed(named.key, "*loss *ppl *perplexity");
+  const bool is_next = follows_missing && !label.empty() && label.data() <= text.data() + 1;
   // The "inf" of "val inf time" stands for inference.
-  const bool is_clear = word.size() == value.size() && value != "inf";
-  if (named.role != FieldRole::kLoss && !is_listed(named.key, "*loss *ppl *perplexity") &&
-      !(is_clear && (named.is_of_evaluation || follows_missing)))
+  if (!names_loss &&
+      !(word.size() == value.size() && (is_next || (named.is_of_evaluation && value != "inf"))))
     return false;
   // Serializers of JSON write NaN as null, but Python never prints it as None.
   if (value != "none") record.missing_loss = std::max(record.missing_loss, named.loss_rank);
