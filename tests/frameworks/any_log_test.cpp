@@ -511,6 +511,7 @@ TEST(AnyLog, ALossThatStaysNullOrAPerplexityThatStaysNanPutsTheRunInDoubt) {
         {"step $n(1) step_time 2.01s data_time null loss @", "null"},
         {"step $n(1) step_time 2.01s clipped False loss @", "null"},
         {"step=$n(1) step_time=2.01s grad_norm=null loss=@ aux_loss=0.01", "null"},
+        {R"({"loss": @, "step_time": 2.01})", "null"},
         {"step $n(1) ppl @ step_time 2.01s", "inf"},
         {"step $n(1) step_time 2.01s train_ppl @ lr 0.001", "-nan"}}) {
     const auto steps = [line = std::string(format) + '\n'](const char* value, int first, int last) {
@@ -578,6 +579,17 @@ TEST(AnyLog, PlaceholdersAfterTheLastLossProveNoFailure) {
         R"({"step": $n(10,300), "event": "upload", "loss": null, "size": 5})",
         "step=$n(10,300) loss=null 512/1024"})
     EXPECT_EQ(codes(line), "loss_missing") << line;
+  // LLaMA-Factory wrote all keys in every row, and may evaluate more often than it logs its loss.
+  const auto rows = [](const std::string& losses, int first, int last) {
+    return expanded_reports(
+        R"({"current_steps": $n(10), )" + losses + ", \"elapsed_time\": \"$t(20)\"}\n", first,
+        last);
+  };
+  const std::string trained = rows(R"("loss": 3.1, "eval_loss": null)", 1, 30);
+  EXPECT_FALSE(measured_text(trained + rows(R"("loss": null, "eval_loss": 3.2)", 31, 35))
+                   .times.is_failure_in_doubt);
+  EXPECT_TRUE(measured_text(trained + rows(R"("loss": null, "eval_loss": null)", 31, 35))
+                  .times.is_failure_in_doubt);
   // The only timer may be a clock, which other reports have too.
   const std::string steps =
       expanded_reports(R"({"step": $n(1), "loss": 3.1, "lr": 0.1, "_runtime": $n(2)})"

@@ -180,8 +180,12 @@ void LogEnding::check_losses(std::string_view text, std::int64_t line) {
 void LogEnding::check_missing_loss(const LogRecord& record, const RecordPlace& place) {
   const auto step =
       place.counter ? std::pair(place.epoch, record.fields[*place.counter].value) : gap_.last_step;
-  const bool mentions_evaluation = record.mentions == StepInterval::Kind::kEvaluation;
-  const bool is_other_work = mentions_evaluation && !gap_.steps_mention_evaluation;
+  const bool has_result = std::ranges::any_of(
+      record.fields, [](const LogField& field) { return field.meaning->is_of_evaluation; });
+  const Evaluation evaluation = has_result                                           ? kResult
+                                : record.mentions == StepInterval::Kind::kEvaluation ? kMention
+                                                                                     : kNoMention;
+  const bool is_other_work = evaluation > gap_.evaluation_in_steps;
   const LossRank missing = record.missing_loss;
   LossRank finite = LossRank::kNone;
   for (const LogField& field : record.fields) finite = std::max(finite, field.meaning->loss_rank);
@@ -192,17 +196,20 @@ void LogEnding::check_missing_loss(const LogRecord& record, const RecordPlace& p
               .longest_earlier = gap_.follows_loss ? std::max(gap_.longest_earlier, gap_.steps) : 0,
               .rank = finite,
               .follows_loss = true};
-    gap_.steps_mention_evaluation = mentions_evaluation;
+    gap_.evaluation_in_steps = evaluation;
   }
   // A term such as "aux_loss" may always be null, beside a loss with a name that is not known.
-  if (missing <= finite || is_other_work || !place.counter ||
-      (missing == LossRank::kAuxiliary && !gap_.follows_loss))
+  if (missing <= finite || is_other_work || (missing == LossRank::kAuxiliary && !gap_.follows_loss))
     return;
   // An earlier step with a time shows a restart. One without may be the result of a checkpoint.
-  const bool has_time = record.find(FieldRole::kSpeed) || record.find(FieldRole::kTimeStamp);
-  if (step == gap_.last_step ? missing <= gap_.rank : step < gap_.last_step && !has_time) return;
+  const bool has_speed = record.find(FieldRole::kSpeed) != nullptr;
+  const bool is_new = !place.counter           ? has_speed
+                      : step == gap_.last_step ? missing > gap_.rank
+                                               : step > gap_.last_step || has_speed ||
+                                                     record.find(FieldRole::kTimeStamp);
+  if (!is_new) return;
   gap_.last_step = step;
-  gap_.steps_mention_evaluation = mentions_evaluation;
+  gap_.evaluation_in_steps = evaluation;
   gap_.rank = gap_.steps == 0 ? missing : std::max(gap_.rank, missing);
   if (gap_.steps++ == 0) gap_.first_line = record.line;
 }

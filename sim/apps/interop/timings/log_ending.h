@@ -55,6 +55,8 @@ class LogEnding {
     kOutOfMemory,
     kNoSign
   };
+  /// How much a report says of an evaluation, in ascending order.
+  enum Evaluation : std::uint8_t { kNoMention, kMention, kResult };
   /// The first and the last line with a sign since the latest recovery; 0: none.
   struct Lines {
     std::int64_t first = 0, last = 0;
@@ -78,9 +80,9 @@ class LogEnding {
     /// The highest rank of the missing losses, or that of the finite one while there are none.
     LossRank rank = LossRank::kNone;
     bool follows_loss = false;  ///< A finite loss precedes the gap.
-    /// With fixed keys such as "eval_loss", every step mentions an evaluation. The latest report
-    /// with a finite loss, or of this gap, shows whether that is so.
-    bool steps_mention_evaluation = true;
+    /// With fixed keys such as "eval_loss", every step mentions an evaluation, or repeats its
+    /// result. The latest report with a finite loss, or of this gap, shows whether that is so.
+    Evaluation evaluation_in_steps = kResult;
   };
 
   Sign sign_in(std::string_view text, bool has_metrics) const;
