@@ -238,7 +238,8 @@ bool names_training_loss(std::string_view name) {
   std::string words = lower_case(name);
   std::ranges::replace_if(
       words, [](char c) { return !is_ascii_letter(c); }, ' ');
-  bool is_loss = false;
+  // Marian, Paddle and MXNet use these names. Within a longer one, "cost" is usually a time.
+  bool is_loss = words == "cost" || words == "cross entropy";
   for (const std::string& word : split_at(words, " ")) {
     // Records, limits and the results of evaluations start as placeholders.
     if (is_listed(word,
