@@ -605,6 +605,14 @@ TEST(AnyLog, PlaceholdersAfterTheLastLossProveNoFailure) {
         << line;
 }
 
+TEST(AnyLog, TheUnitOfOneRateDoesNotNameTheNext) {
+  const LogMeasurement measurement = measured_text(expanded_reports(
+      "Batch [$n(10)] Speed: 16.00 samples/sec 65536.0 tokens/sec 0.50 updates/sec loss=3.1\n"));
+  EXPECT_NEAR(measurement.figures.step_time.value(), 2, 1e-6);
+  EXPECT_TRUE(measurement.times.reading.starts_with("\"updates/sec\""))
+      << measurement.times.reading;
+}
+
 TEST(AnyLog, TheWorstEndingOfTwoFilesCounts) {
   const ScratchFolder folder;
   const auto read = [&](const std::string& ending) {

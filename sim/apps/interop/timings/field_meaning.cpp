@@ -271,6 +271,11 @@ FieldMeaning field_meaning(std::string_view label, std::string_view suffix) {
   if (label == "time (data)") label = "time";
   if (suffix.starts_with(' ')) suffix.remove_prefix(1);
   const MeasuredUnit after = unit_named(suffix);
+  // In "16 sent/s - 900 words/s", the name before the second number is the unit of the first.
+  if (is_listed(label, "*/s */sec") && label.find_first_of(" _") == std::string_view::npos &&
+      after.is_speed() && suffix.find('/') != std::string_view::npos &&
+      unit_named(label).measure != after.measure)
+    label = "";
   const bool is_count = is_listed(suffix, "batch batches steps iters iterations updates epoch");
   meaning.has_unit_suffix =
       suffix == "%" || is_count || (!after.has_other_words && after.measure != Measure::kNone);
