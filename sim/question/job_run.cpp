@@ -5,6 +5,7 @@
 #include <tuple>
 
 #include "sim/apps/interop/importers/logs/gpu_name.h"
+#include "sim/apps/interop/importers/logs/rl_signs.h"
 #include "sim/predict/facts.h"
 #include "sim/predict/result/expectation.h"
 #include "sim/question/run_checks.h"
@@ -172,7 +173,10 @@ RunScenario read_run(const RunFiles& files, const Changes& profiles,
     if (!context.shows_verdicts && !context.job->scenario()) throw;
     if (error.kind() == ErrorKind::kIo || error.kind() == ErrorKind::kInternal) throw;
     const TrainingLog& log = logs.read(name);
-    if (!log.rl_sign.empty()) throw;
+    if (!log.rl_sign.empty())
+      throw Error(error.kind(), {{.file = name,
+                                  .message = rl_run_message(log.rl_sign),
+                                  .unsupported = error.problems().front().unsupported}});
     return run_without_description(name, log, error, context);
   }
   const std::optional<Scenario> job = files.log.empty() || described->scenario.published.guessed

@@ -363,6 +363,10 @@ class ExitCodes(Case):
         self.assertRegex(self.stepcast(both).stdout, "^crash.log has failed")
         self.assertRegex(self.stepcast(f"{both} --fail-if slower", 8).stdout, "^crash.log fails")
 
+    def test_a_log_of_rl_is_refused_as_such(self) -> None:
+        self.write("rl.log", "".join(f"step:{step} - actor/pg_loss:0.01 - timing_s/step:2.0\n" for step in range(30)))
+        self.assertIn("is a run of RL", self.stepcast("predict job.json --measured rl.log", 3).stderr)
+
     def test_a_peak_that_may_be_a_percentage_gets_a_warning(self) -> None:
         peak = f" peak_mem_allocated {self.blind['peak_memory_bytes'] / 2**30:.2f}\n"
         self.write("loop.log", loop_log(30 * [self.time]).replace("\n", peak))
