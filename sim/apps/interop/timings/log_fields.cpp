@@ -496,7 +496,9 @@ bool FieldScanner::add_listed_fields(std::string_view label, std::string_view& t
 /// Returns whether `text` starts with an integer that continues the name `label`, as in "loss for
 /// 100 steps". One with a unit, as in "running for 20s", is a value.
 bool FieldScanner::continues_name(std::string_view label, std::string_view text) {
-  if (!ends_with_preposition(label) || integer_digits_at(text, 0) == 0) return false;
+  const bool is_open = ends_with_preposition(label) ||
+                       (label.ends_with(" of") && meaning(label).role == FieldRole::kLoss);
+  if (!is_open || integer_digits_at(text, 0) == 0) return false;
   // The time of "(for the last 60s)" is the window of another field.
   if (!label.ends_with(" for") && meaning(label).unit.measure != MeasuredUnit::Measure::kTime)
     return true;
@@ -567,7 +569,8 @@ bool FieldScanner::take_missing_value(std::string_view& text, std::string_view w
     return false;
   constexpr std::size_t kMaxLookBack = 256;
   const std::size_t look_back = std::min(at, kMaxLookBack);
-  const std::string_view label = label_in(text.substr(at - look_back, look_back));
+  const std::string_view before = text.substr(at - look_back, look_back),
+                         label = label_in(before.substr(0, before.find_last_not_of(" |") + 1));
   const FieldMeaning& named = meaning(label);
   const bool names_loss = named.loss_rank > LossRank::kNone || named.role == FieldRole::kLoss ||
                           is_listed(named.key, "*loss *ppl *perplexity");
