@@ -238,14 +238,15 @@ bool names_training_loss(std::string_view name) {
   std::string words = lower_case(name);
   std::ranges::replace_if(
       words, [](char c) { return !is_ascii_letter(c); }, ' ');
-  // Marian, Paddle and MXNet use these names. Within a longer one, "cost" is usually a time.
-  bool is_loss = words == "cost" || words == "cross entropy";
+  // Marian, Paddle and MXNet use these names. Within any other, "cost" is usually a time.
+  bool is_loss = words == "cost" || words == "avg cost" || words == "train cost" ||
+                 words.ends_with("cross entropy");
   for (const std::string& word : split_at(words, " ")) {
     // Records, limits and the results of evaluations start as placeholders.
     if (is_listed(word,
                   "best* lowest min max prev* scale* clip* threshold eval* val valid* test if"))
       return false;
-    is_loss |= is_listed(word, "*loss loss* nll xent");
+    is_loss |= is_listed(word, "*loss loss* nll xent crossentropy");
   }
   return is_loss;
 }

@@ -6,7 +6,7 @@
 
 #include "sim/apps/interop/timings/chinese_terms.h"
 #include "sim/apps/interop/timings/log_text.h"
-#include "sim/apps/interop/timings/measured_unit.h"
+#include "sim/apps/interop/timings/metric_name.h"
 #include "sim/base/csv/csv_numbers.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/text_encoding.h"
@@ -90,49 +90,6 @@ bool reports_fatal_signal(std::string_view text, bool has_metrics) {
       });
 }
 
-/// Removes the name at the end of `text`, with the punctuation after it, and returns that name.
-std::string_view take_last_name(std::string_view& text) {
-  text = text.substr(0, text.find_last_not_of(" \t:=\"'([+-|>") + 1);
-  const std::string_view name = text.substr(text.find_last_of(" \t:=\"'([{,;|") + 1);
-  text.remove_suffix(name.size());
-  return name;
-}
-
-/// Returns whether the `qualifier` of a loss names an evaluation. "Valid tokens" are no such thing.
-bool names_evaluation(std::string_view qualifier) {
-  const std::vector<std::string> words = name_words(qualifier);
-  return has_listed_word(words, "val valset validation eval* dev test* best") ||
-         (has_listed_word(words, "valid") && has_listed_word(words, "set data* split"));
-}
-
-/// Like take_last_name(), but skips qualifiers, as in "loss (avg of 10 steps)" and "loss at step
-/// 10".
-std::string_view take_metric_name(std::string_view& text) {
-  std::string_view name = take_last_name(text);
-  if (const std::size_t open = text.rfind('(');
-      name.ends_with(')') && open != std::string_view::npos &&
-      is_listed(text.substr(open + 1), "avg* mean* train*") &&
-      !names_evaluation(std::string(text.substr(open)) + std::string(name))) {
-    text = text.substr(0, open);
-    name = take_last_name(text);
-  }
-  while (is_listed(lower_case(name),
-                   "tensor array np.float* is avg avg) mean total value train train) per token"))
-    name = take_last_name(text);
-  std::string_view before = text;
-  if (leading_number(name).empty() ||
-      !is_listed(take_last_name(before), "step iter* batch epoch") ||
-      !is_listed(take_last_name(before), "at after for"))
-    return name;
-  text = before;
-  return take_last_name(text);
-}
-
-/// Returns whether the last word of `text` makes the loss after it a record or an evaluation's.
-bool ends_with_other_work(std::string_view text) {
-  return is_listed(lower_case(take_last_name(text)), "best lowest eval* val valid* test if");
-}
-
 /// Returns whether `text` has a tag such as "[W]", "[WARN]" or PyTorch's "[W304 ...]".
 bool has_warning_tag(std::string_view text) {
   while (!(text = text_after(text, "[W").value_or("")).empty())
@@ -151,6 +108,9 @@ bool is_nonfinite_loss(std::string_view name, std::string_view value) {
 void LogEnding::check_losses(std::string_view text, std::int64_t line) {
   if (nonfinite_line_) return;
   const auto lower = [&](std::size_t at) { return at < text.size() ? text[at] | 0x20 : 0; };
+  // These concern the whole line, and are found when its first candidate is.
+  bool is_examined = false, is_setting = false, counts_nans = false, has_zero_loss = false,
+       has_rate = false;
   bool is_english = false;
   for (std::size_t at = 1; at + 2 < text.size(); ++at) {
     const bool is_inf =
@@ -159,21 +119,23 @@ void LogEnding::check_losses(std::string_view text, std::int64_t line) {
     if (!(is_inf || is_nan) || is_ascii_letter(text[at - 1]) || text[at - 1] == '_') continue;
     if (is_nan && !std::exchange(is_english, true))
       if (const auto english = with_english_terms(text)) return check_losses(*english, line);
-    // A progress bar before its first step, and the settings of a run, have placeholders.
-    const bool is_setting =
-        !has_trained_ && is_inf && !has_any_phrase(lower_case(text), {"step", "iter", "epoch"});
-    if (is_setting || has_any_phrase(text, {"<?, ?", "validation loss at"})) continue;
-    const std::string_view value = text.substr(at, text.find_first_of(" \t,;|\"'()]}>.!", at) - at);
-    std::string_view before = text.substr(0, at), name = take_metric_name(before);
+    if (!std::exchange(is_examined, true)) {
+      // A progress bar before its first step, and the settings of a run, have placeholders.
+      if (has_any_phrase(text, {"<?, ?", "validation loss at"})) return;
+      is_setting = !has_trained_ && !has_any_phrase(lower_case(text), {"step", "iter", "epoch"});
+      counts_nans = count_after(text, "number of nan iterations", " ") > 0;
+      has_zero_loss = has_any_phrase(text, {"grad_norm"}) && number_after(text, "loss", "") == 0.0;
+      has_rate = has_any_phrase(text, {" rate, "});
+    }
+    if (is_setting && is_inf) continue;
+    std::string_view value = text.substr(at, 16);
+    value = value.substr(0, value.find_first_of(" \t,;|\"'()]}>.!"));
+    const std::string name = metric_name_in(text.substr(0, at));
     // Megatron-LM only counts such losses, and Transformers logs them as 0.
-    const bool is_hidden = name == "of"
-                               ? count_after(text, "number of nan iterations", " ") > 0
-                               : name == "grad_norm" && number_after(text, "loss", "") == 0.0;
+    const bool is_hidden = name == "of" ? counts_nans : name == "grad_norm" && has_zero_loss;
     // Darknet's loss precedes its name, as in "3.1 avg loss, 0.001 rate, ".
-    const bool is_darknet = text.substr(at + 3).starts_with(" avg") && text_after(text, " rate, ");
-    if (is_hidden || is_darknet ||
-        (is_nonfinite_loss(name, value) && !ends_with_other_work(before)))
-      return note_nonfinite_loss(line);
+    const bool is_darknet = has_rate && text.substr(at + 3).starts_with(" avg");
+    if (is_hidden || is_darknet || is_nonfinite_loss(name, value)) return note_nonfinite_loss(line);
   }
 }
 

@@ -1,0 +1,66 @@
+#include "sim/apps/interop/timings/metric_name.h"
+
+#include <algorithm>
+#include <vector>
+
+#include "sim/apps/interop/timings/measured_unit.h"
+#include "sim/base/csv/csv_numbers.h"
+#include "sim/base/plain_text.h"
+#include "sim/base/text_encoding.h"
+
+namespace stepcast {
+namespace {
+
+/// Removes the name at the end of `text`, with the punctuation after it, and returns that name.
+std::string_view take_last_name(std::string_view& text) {
+  text = text.substr(0, text.find_last_not_of(" \t:=\"'([+-|>") + 1);
+  const std::string_view name = text.substr(text.find_last_of(" \t:=\"'([{,;|") + 1);
+  text.remove_suffix(name.size());
+  return name;
+}
+
+/// Returns whether the `qualifier` of a loss names an evaluation. "Valid tokens" are no such thing.
+bool names_evaluation(std::string_view qualifier) {
+  const std::vector<std::string> words = name_words(qualifier);
+  return has_listed_word(words, "val valset validation eval* dev test* best") ||
+         (has_listed_word(words, "valid") && has_listed_word(words, "set data* split"));
+}
+
+/// Like take_last_name(), but skips qualifiers, as in "loss (avg of 10 steps)" and "loss at step
+/// 10".
+std::string_view take_metric_name(std::string_view& text) {
+  std::string_view name = take_last_name(text);
+  if (const std::size_t open = text.rfind('(');
+      name.ends_with(')') && open != std::string_view::npos &&
+      is_listed(text.substr(open + 1), "avg* mean* train*") &&
+      !names_evaluation(std::string(text.substr(open)) + std::string(name))) {
+    text = text.substr(0, open);
+    name = take_last_name(text);
+  }
+  while (is_listed(lower_case(name),
+                   "tensor array np.float* is avg avg) mean total value train train) per token"))
+    name = take_last_name(text);
+  std::string_view before = text;
+  if (leading_number(name).empty() ||
+      !is_listed(take_last_name(before), "step iter* batch epoch") ||
+      !is_listed(take_last_name(before), "at after for"))
+    return name;
+  text = before;
+  return take_last_name(text);
+}
+
+}  // namespace
+
+std::string metric_name_in(std::string_view text) {
+  // This limit keeps the time for a line of many such values linear in its length.
+  constexpr std::size_t kMaxNameBytes = 256;
+  text.remove_prefix(text.size() - std::min(text.size(), kMaxNameBytes));
+  const std::string name = lower_case(take_metric_name(text)),
+                    before = lower_case(take_last_name(text));
+  if (is_listed(before, "best lowest eval* val valid* test if")) return "";
+  const bool is_pair =
+      name == "cost" ? is_listed(before, "time data reader batch estimated") : before == "cross";
+  return is_pair ? before + ' ' + name : name;
+}
+
+}  // namespace stepcast
