@@ -7,6 +7,7 @@
 #include "sim/apps/interop/timings/chinese_terms.h"
 #include "sim/apps/interop/timings/line_cursor.h"
 #include "sim/apps/interop/timings/log_clocks.h"
+#include "sim/apps/interop/timings/metric_name.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/text_encoding.h"
 #include "sim/base/words.h"
@@ -496,9 +497,9 @@ bool FieldScanner::add_listed_fields(std::string_view label, std::string_view& t
 /// Returns whether `text` starts with an integer that continues the name `label`, as in "loss for
 /// 100 steps". One with a unit, as in "running for 20s", is a value.
 bool FieldScanner::continues_name(std::string_view label, std::string_view text) {
-  const bool is_open = ends_with_preposition(label) ||
-                       (label.ends_with(" of") && meaning(label).role == FieldRole::kLoss);
-  if (!is_open || integer_digits_at(text, 0) == 0) return false;
+  if (label.ends_with(" of") && meaning(label).role == FieldRole::kLoss)
+    return !take_counted_noun(text).empty();
+  if (!ends_with_preposition(label) || integer_digits_at(text, 0) == 0) return false;
   // The time of "(for the last 60s)" is the window of another field.
   if (!label.ends_with(" for") && meaning(label).unit.measure != MeasuredUnit::Measure::kTime)
     return true;
@@ -569,10 +570,14 @@ bool FieldScanner::take_missing_value(std::string_view& text, std::string_view w
     return false;
   constexpr std::size_t kMaxLookBack = 256;
   const std::size_t look_back = std::min(at, kMaxLookBack);
-  const std::string_view before = text.substr(at - look_back, look_back),
-                         label = label_in(before.substr(0, before.find_last_not_of(" |") + 1));
+  const std::string_view label = label_in(text.substr(at - look_back, look_back));
   const FieldMeaning& named = meaning(label);
-  const bool names_loss = named.loss_rank > LossRank::kNone || named.role == FieldRole::kLoss ||
+  // The label lacks the name in "loss: mean null", and has another field in "clip off ppl nan".
+  const LossRank rank =
+      named.loss_rank > LossRank::kNone
+          ? named.loss_rank
+          : std::min(meaning(metric_name_in(text.substr(0, at))).loss_rank, LossRank::kNamed);
+  const bool names_loss = rank > LossRank::kNone || named.role == FieldRole::kLoss ||
                           is_listed(named.key, "*loss *ppl *perplexity");
   const bool is_next = follows_missing && !label.empty() && label.data() <= text.data() + 1;
   // The "inf" of "val inf time" stands for inference.
@@ -580,7 +585,7 @@ bool FieldScanner::take_missing_value(std::string_view& text, std::string_view w
       !(word.size() == value.size() && (is_next || (named.is_of_evaluation && value != "inf"))))
     return false;
   // Serializers of JSON write NaN as null, but Python never prints it as None.
-  if (value != "none") record.missing_loss = std::max(record.missing_loss, named.loss_rank);
+  if (value != "none") record.missing_loss = std::max(record.missing_loss, rank);
   text.remove_prefix(at + value.size());
   return true;
 }
