@@ -108,7 +108,7 @@ bool is_nonfinite_loss(std::string_view name, std::string_view value) {
 void LogEnding::check_losses(std::string_view text, std::int64_t line) {
   if (nonfinite_line_) return;
   const auto lower = [&](std::size_t at) { return at < text.size() ? text[at] | 0x20 : 0; };
-  // These concern the whole line, and are found when its first candidate is.
+  // These flags describe the whole line, and are computed once, at its first NaN or infinity.
   bool is_examined = false, is_setting = false, counts_nans = false, has_zero_loss = false,
        has_rate = false;
   bool is_english = false;

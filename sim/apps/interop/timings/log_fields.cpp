@@ -242,7 +242,7 @@ std::size_t integer_digits_at(std::string_view text, std::size_t at) {
 std::string missing_value_in(std::string_view word) {
   static constexpr CharacterSet kInitials("inIN");
   if (word.size() < 3 || !kInitials.has(word[0])) return "";
-  const std::string lower = lower_case(word);
+  std::string lower = lower_case(word);
   if (lower == "null" || lower == "none" || lower == "inf" || lower == "infinity") return lower;
   return lower.starts_with("nan") ? "nan" : "";
 }
@@ -495,10 +495,10 @@ bool FieldScanner::add_listed_fields(std::string_view label, std::string_view& t
 }
 
 /// Returns whether `text` starts with an integer that continues the name `label`, as in "loss for
-/// 100 steps". One with a unit, as in "running for 20s", is a value.
+/// 100 steps" or "loss of 64 samples". One with a unit, as in "running for 20s", is a value.
 bool FieldScanner::continues_name(std::string_view label, std::string_view text) {
   if (label.ends_with(" of") && meaning(label).role == FieldRole::kLoss)
-    return !take_counted_noun(text).empty();
+    return !take_counted_noun(text, "*s").empty();
   if (!ends_with_preposition(label) || integer_digits_at(text, 0) == 0) return false;
   // The time of "(for the last 60s)" is the window of another field.
   if (!label.ends_with(" for") && meaning(label).unit.measure != MeasuredUnit::Measure::kTime)
@@ -570,13 +570,14 @@ bool FieldScanner::take_missing_value(std::string_view& text, std::string_view w
     return false;
   constexpr std::size_t kMaxLookBack = 256;
   const std::size_t look_back = std::min(at, kMaxLookBack);
-  const std::string_view label = label_in(text.substr(at - look_back, look_back));
+  const std::string_view before = text.substr(at - look_back, look_back),
+                         label = label_in(before.substr(0, before.find_last_not_of(" |") + 1));
   const FieldMeaning& named = meaning(label);
   // The label lacks the name in "loss: mean null", and has another field in "clip off ppl nan".
-  const LossRank rank =
-      named.loss_rank > LossRank::kNone
-          ? named.loss_rank
-          : std::min(meaning(metric_name_in(text.substr(0, at))).loss_rank, LossRank::kNamed);
+  // The last word alone does not prove that a name is plain.
+  const LossRank rank = named.loss_rank > LossRank::kNone
+                            ? named.loss_rank
+                            : std::min(meaning(metric_name_in(before)).loss_rank, LossRank::kNamed);
   const bool names_loss = rank > LossRank::kNone || named.role == FieldRole::kLoss ||
                           is_listed(named.key, "*loss *ppl *perplexity");
   const bool is_next = follows_missing && !label.empty() && label.data() <= text.data() + 1;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <vector>
 
+#include "sim/apps/interop/timings/log_text.h"
 #include "sim/apps/interop/timings/measured_unit.h"
 #include "sim/base/csv/csv_numbers.h"
 #include "sim/base/plain_text.h"
@@ -55,12 +56,16 @@ std::string metric_name_in(std::string_view text) {
   // This limit keeps the time for a line of many such values linear in its length.
   constexpr std::size_t kMaxNameBytes = 256;
   text.remove_prefix(text.size() - std::min(text.size(), kMaxNameBytes));
-  const std::string name = lower_case(take_metric_name(text)),
-                    before = lower_case(take_last_name(text));
-  if (is_listed(before, "best lowest eval* val valid* test if")) return "";
-  const bool is_pair =
-      name == "cost" ? is_listed(before, "time data reader batch estimated") : before == "cross";
-  return is_pair ? before + ' ' + name : name;
+  std::string name = lower_case(take_metric_name(text));
+  const bool follows_word =
+      text.size() > 1 && text.back() == ' ' && is_ascii_letter(text[text.size() - 2]);
+  std::string before = lower_case(take_last_name(text));
+  if (follows_word && (name == "cost" ? is_listed(before, "time data reader estimated")
+                                      : name == "entropy" && before == "cross")) {
+    name.insert(0, before + ' ');
+    before = lower_case(take_last_name(text));
+  }
+  return is_listed(before, "best lowest eval* val valid* test if") ? "" : name;
 }
 
 }  // namespace stepcast
