@@ -606,6 +606,11 @@ TEST(AnyLog, PlaceholdersAfterTheLastLossProveNoFailure) {
         << line;
 }
 
+TEST(AnyLog, PaddingDoesNotHideTheNameOfANan) {
+  const std::string line = "step $n(1) step_time 2.0s loss:" + std::string(300, ' ') + "nan\n";
+  EXPECT_EQ(warning_codes(measured_text(expanded_reports(line))), "loss_not_finite");
+}
+
 TEST(AnyLog, TheUnitOfOneRateDoesNotNameTheNext) {
   const LogMeasurement measurement = measured_text(expanded_reports(
       "Batch [$n(10)] Speed: 16.00 samples/sec 65536.0 tokens/sec 0.50 updates/sec loss=3.1\n"));

@@ -53,6 +53,7 @@ std::string_view take_metric_name(std::string_view& text) {
 }  // namespace
 
 std::string metric_name_in(std::string_view text) {
+  text = text.substr(0, text.find_last_not_of(" \t") + 1);
   // This limit keeps the time for a line of many such values linear in its length.
   constexpr std::size_t kMaxNameBytes = 256;
   text.remove_prefix(text.size() - std::min(text.size(), kMaxNameBytes));

@@ -6,9 +6,9 @@
 
 namespace stepcast {
 
-/// Returns the last word of the name in the last 256 bytes of `text`, in lower case and without
-/// qualifiers such as "(avg)". "time cost" and "cross entropy" keep both words. Returns "" if the
-/// word before it makes it a best value so far or the result of an evaluation.
+/// Returns the last word of the name that ends `text`, from at most 256 bytes, in lower case and
+/// without qualifiers such as "(avg)". "time cost" and "cross entropy" keep both words. Returns ""
+/// if the word before it makes it a best value so far or the result of an evaluation.
 std::string metric_name_in(std::string_view text);
 
 }  // namespace stepcast
