@@ -607,8 +607,9 @@ TEST(AnyLog, PlaceholdersAfterTheLastLossProveNoFailure) {
 }
 
 TEST(AnyLog, PaddingDoesNotHideTheNameOfANan) {
-  const std::string line = "step $n(1) step_time 2.0s loss:" + std::string(300, ' ') + "nan\n";
-  EXPECT_EQ(warning_codes(measured_text(expanded_reports(line))), "loss_not_finite");
+  const std::string line = "step $n(1) step_time 2.0s loss:" + std::string(300, ' ');
+  EXPECT_EQ(warning_codes(measured_text(expanded_reports(line + "nan\n"))), "loss_not_finite");
+  EXPECT_EQ(warning_codes(measured_text(expanded_reports(line + "null\n"))), "loss_missing");
 }
 
 TEST(AnyLog, TheUnitOfOneRateDoesNotNameTheNext) {

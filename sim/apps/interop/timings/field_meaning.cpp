@@ -245,7 +245,7 @@ bool names_training_loss(std::string_view name) {
   for (const std::string& word : split_at(words, " ")) {
     // Records, limits and the results of evaluations start as placeholders.
     if (is_listed(word,
-                  "best* lowest min max prev* scale* clip* threshold eval* val valid* dev test if"))
+                  "best* lowest min max prev* scale* clip* threshold eval* val valid* test if"))
       return false;
     is_loss |= is_listed(word, "*loss loss* nll xent crossentropy");
   }

@@ -497,8 +497,11 @@ bool FieldScanner::add_listed_fields(std::string_view label, std::string_view& t
 /// Returns whether `text` starts with an integer that continues the name `label`, as in "loss for
 /// 100 steps" or "loss of 64 samples". One with a unit, as in "running for 20s", is a value.
 bool FieldScanner::continues_name(std::string_view label, std::string_view text) {
-  if (label.ends_with(" of") && meaning(label).role == FieldRole::kLoss)
-    return !take_counted_noun(text, "*s").empty();
+  if (label.ends_with(" of") && meaning(label).role == FieldRole::kLoss) {
+    const std::string nouns =
+        std::string(kStepNouns) + " Step* *batch* sample* example* token* seq* image* GPUs";
+    return !take_counted_noun(text, nouns).empty() && !text.starts_with('/');
+  }
   if (!ends_with_preposition(label) || integer_digits_at(text, 0) == 0) return false;
   // The time of "(for the last 60s)" is the window of another field.
   if (!label.ends_with(" for") && meaning(label).unit.measure != MeasuredUnit::Measure::kTime)
@@ -569,9 +572,10 @@ bool FieldScanner::take_missing_value(std::string_view& text, std::string_view w
   if (value.empty() || char_at(text, at + word.size()) == '_' || char_at(text, at - 1) == '_')
     return false;
   constexpr std::size_t kMaxLookBack = 256;
-  const std::size_t look_back = std::min(at, kMaxLookBack);
-  const std::string_view before = text.substr(at - look_back, look_back),
-                         label = label_in(before.substr(0, before.find_last_not_of(" |") + 1));
+  std::string_view before = text.substr(0, at);
+  before = before.substr(0, before.find_last_not_of(" |") + 1);
+  const std::string_view label =
+      label_in(before.substr(before.size() - std::min(before.size(), kMaxLookBack)));
   const FieldMeaning& named = meaning(label);
   // The label lacks the name in "loss: mean null", and has another field in "clip off ppl nan".
   // The last word alone does not prove that a name is plain.

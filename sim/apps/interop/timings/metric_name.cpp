@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <vector>
 
-#include "sim/apps/interop/timings/log_text.h"
+#include "sim/apps/interop/timings/line_cursor.h"
 #include "sim/apps/interop/timings/measured_unit.h"
 #include "sim/base/csv/csv_numbers.h"
 #include "sim/base/plain_text.h"
@@ -58,8 +58,7 @@ std::string metric_name_in(std::string_view text) {
   constexpr std::size_t kMaxNameBytes = 256;
   text.remove_prefix(text.size() - std::min(text.size(), kMaxNameBytes));
   std::string name = lower_case(take_metric_name(text));
-  const bool follows_word =
-      text.size() > 1 && text.back() == ' ' && is_ascii_letter(text[text.size() - 2]);
+  const bool follows_word = is_ascii_letter(char_at(text, text.find_last_not_of(" \t")));
   std::string before = lower_case(take_last_name(text));
   if (follows_word && (name == "cost" ? is_listed(before, "time data reader estimated")
                                       : name == "entropy" && before == "cross")) {
