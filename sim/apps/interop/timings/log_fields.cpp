@@ -495,12 +495,17 @@ bool FieldScanner::add_listed_fields(std::string_view label, std::string_view& t
 }
 
 /// Returns whether `text` starts with an integer that continues the name `label`, as in "loss for
-/// 100 steps" or "loss of 64 samples". One with a unit, as in "running for 20s", is a value.
+/// 100 steps" or "loss of 64 samples:". One with a unit, as in "running for 20s", is a value.
 bool FieldScanner::continues_name(std::string_view label, std::string_view text) {
   if (label.ends_with(" of") && meaning(label).role == FieldRole::kLoss) {
-    const std::string nouns =
-        std::string(kStepNouns) + " Step* *batch* sample* example* token* seq* image* GPUs";
-    return !take_counted_noun(text, nouns).empty() && !text.starts_with('/');
+    // Unless the next word counts steps, it must end the name, and not be that of a speed or a
+    // size.
+    take_digits(text);
+    if (!take_prefix(text, " ")) return false;
+    const std::string_view noun = text.substr(0, end_of_unit(text, 0));
+    if (is_listed(noun, "steps iters iterations batches updates")) return true;
+    return !noun.empty() && text.substr(noun.size(), 1).find_first_of(":=)") == 0 &&
+           meaning(noun).unit.measure == MeasuredUnit::Measure::kNone;
   }
   if (!ends_with_preposition(label) || integer_digits_at(text, 0) == 0) return false;
   // The time of "(for the last 60s)" is the window of another field.
