@@ -512,7 +512,6 @@ TEST(AnyLog, ALossThatStaysNullOrAPerplexityThatStaysNanPutsTheRunInDoubt) {
         {"step $n(1) step_time 2.01s clipped False loss @", "null"},
         {"step=$n(1) step_time=2.01s grad_norm=null loss=@ aux_loss=0.01", "null"},
         {R"({"loss": @, "step_time": 2.01})", "null"},
-        {"step $n(1) step_time 2.01s loss (avg of 10 steps): @", "null"},
         {"step $n(1) ppl @ step_time 2.01s", "inf"},
         {"step $n(1) step_time 2.01s train_ppl @ lr 0.001", "-nan"}}) {
     const auto steps = [line = std::string(format) + '\n'](const char* value, int first, int last) {

@@ -495,18 +495,8 @@ bool FieldScanner::add_listed_fields(std::string_view label, std::string_view& t
 }
 
 /// Returns whether `text` starts with an integer that continues the name `label`, as in "loss for
-/// 100 steps" or "loss of 64 samples:". One with a unit, as in "running for 20s", is a value.
+/// 100 steps". One with a unit, as in "running for 20s", is a value.
 bool FieldScanner::continues_name(std::string_view label, std::string_view text) {
-  if (label.ends_with(" of") && meaning(label).role == FieldRole::kLoss) {
-    // Unless the next word counts steps, it must end the name, and not be that of a speed or a
-    // size.
-    take_digits(text);
-    if (!take_prefix(text, " ")) return false;
-    const std::string_view noun = text.substr(0, end_of_unit(text, 0));
-    if (is_listed(noun, "steps iters iterations batches updates")) return true;
-    return !noun.empty() && text.substr(noun.size(), 1).find_first_of(":=)") == 0 &&
-           meaning(noun).unit.measure == MeasuredUnit::Measure::kNone;
-  }
   if (!ends_with_preposition(label) || integer_digits_at(text, 0) == 0) return false;
   // The time of "(for the last 60s)" is the window of another field.
   if (!label.ends_with(" for") && meaning(label).unit.measure != MeasuredUnit::Measure::kTime)
@@ -566,12 +556,13 @@ std::size_t FieldScanner::scan_number(std::string_view& text, std::size_t at, Lo
   return 0;
 }
 
-/// Removes `text` up to the end of `word` if that is a value such as "nan", which would otherwise
-/// pass its name on to the next number. The name must be that of a loss or an evaluation, or
-/// directly follow another such value, because these words also occur within names, as in "number
-/// of nan iterations".
-bool FieldScanner::take_missing_value(std::string_view& text, std::string_view word,
-                                      bool follows_missing, LogRecord& record) {
+/// Removes `text`, the rest of `line`, up to the end of `word` if that is a value such as "nan",
+/// which would otherwise pass its name on to the next number. The name must be that of a loss or an
+/// evaluation, or directly follow another such value, because these words also occur within names,
+/// as in "number of nan iterations".
+bool FieldScanner::take_missing_value(std::string_view line, std::string_view& text,
+                                      std::string_view word, bool follows_missing,
+                                      LogRecord& record) {
   const auto at = static_cast<std::size_t>(word.data() - text.data());
   const std::string value = missing_value_in(word);
   if (value.empty() || char_at(text, at + word.size()) == '_' || char_at(text, at - 1) == '_')
@@ -584,9 +575,11 @@ bool FieldScanner::take_missing_value(std::string_view& text, std::string_view w
   const FieldMeaning& named = meaning(label);
   // The label lacks the name in "loss: mean null", and has another field in "clip off ppl nan".
   // The last word alone does not prove that a name is plain.
-  const LossRank rank = named.loss_rank > LossRank::kNone
-                            ? named.loss_rank
-                            : std::min(meaning(metric_name_in(before)).loss_rank, LossRank::kNamed);
+  const LossRank rank =
+      named.loss_rank > LossRank::kNone
+          ? named.loss_rank
+          : std::min(meaning(metric_name_in({line.data(), word.data()})).loss_rank,
+                     LossRank::kNamed);
   const bool names_loss = rank > LossRank::kNone || named.role == FieldRole::kLoss ||
                           is_listed(named.key, "*loss *ppl *perplexity");
   const bool is_next = follows_missing && !label.empty() && label.data() <= text.data() + 1;
@@ -603,13 +596,14 @@ bool FieldScanner::take_missing_value(std::string_view& text, std::string_view w
 void FieldScanner::scan(std::string_view text, LogRecord& record) {
   const std::optional<std::string> english = with_english_terms(text);
   if (english) text = *english;
+  const std::string_view line = text;
   bool follows_missing = false;
   for (std::size_t at = 0; at < text.size();) {
     if (is_ascii_letter(text[at])) {
       const std::size_t begin = at;
       while (is_ascii_letter(char_at(text, at))) ++at;
       const std::string_view word = text.substr(begin, at - begin);
-      if (take_missing_value(text, word, follows_missing, record)) {
+      if (take_missing_value(line, text, word, follows_missing, record)) {
         follows_missing = true;
         at = 0;
         continue;

@@ -64,8 +64,8 @@ class FieldScanner {
 
  private:
   std::size_t scan_number(std::string_view& text, std::size_t at, LogRecord& record);
-  bool take_missing_value(std::string_view& text, std::string_view word, bool follows_missing,
-                          LogRecord& record);
+  bool take_missing_value(std::string_view line, std::string_view& text, std::string_view word,
+                          bool follows_missing, LogRecord& record);
   std::string take_inner_count(std::string_view label, bool is_bracketed, std::string_view& text,
                                LogRecord& record);
   bool continues_name(std::string_view label, std::string_view text);

@@ -27,8 +27,8 @@ bool names_evaluation(std::string_view qualifier) {
          (has_listed_word(words, "valid") && has_listed_word(words, "set data* split"));
 }
 
-/// Like take_last_name(), but skips qualifiers, as in "loss (avg of 10 steps)" and "loss at step
-/// 10".
+/// Like take_last_name(), but skips qualifiers, as in "loss (avg of 10 steps)", "loss at step 10"
+/// and "loss of 64 samples".
 std::string_view take_metric_name(std::string_view& text) {
   std::string_view name = take_last_name(text);
   if (const std::size_t open = text.rfind('(');
@@ -42,10 +42,14 @@ std::string_view take_metric_name(std::string_view& text) {
                    "tensor array np.float* is avg avg) mean total value train train) per token"))
     name = take_last_name(text);
   std::string_view before = text;
-  if (leading_number(name).empty() ||
-      !is_listed(take_last_name(before), "step iter* batch epoch") ||
-      !is_listed(take_last_name(before), "at after for"))
-    return name;
+  const std::string_view middle = take_last_name(before), joint = take_last_name(before);
+  const bool is_place = !leading_number(name).empty() &&
+                        is_listed(middle, "step iter* batch epoch") &&
+                        is_listed(joint, "at after for");
+  const bool is_amount = joint == "of" && digits_at(middle) == middle.size() &&
+                         is_listed(name, "*s step iter* batch epoch") &&
+                         name.find('/') == std::string_view::npos;
+  if (!is_place && !is_amount) return name;
   text = before;
   return take_last_name(text);
 }
