@@ -46,9 +46,10 @@ std::string_view take_metric_name(std::string_view& text) {
   const bool is_place = !leading_number(name).empty() &&
                         is_listed(middle, "step iter* batch epoch") &&
                         is_listed(joint, "at after for");
+  // The name of the value is the last word in "step 5 of 30 loss" and "loss of 3 val_loss".
   const bool is_amount = joint == "of" && digits_at(middle) == middle.size() &&
                          is_listed(name, "*s step iter* batch epoch") &&
-                         name.find('/') == std::string_view::npos;
+                         !is_listed(lower_case(name), "*/* *loss*") && before.ends_with("loss ");
   if (!is_place && !is_amount) return name;
   text = before;
   return take_last_name(text);
