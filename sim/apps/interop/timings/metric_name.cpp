@@ -50,7 +50,7 @@ std::string_view take_metric_name(std::string_view& text) {
   // The name of the value is the last word in "step 5 of 30 loss" and "loss of 3 val_loss".
   const bool is_amount = joint == "of" && digits_at(middle) == middle.size() &&
                          is_listed(name, "*s step iter* batch epoch") &&
-                         !is_listed(lower_case(name), "*/* *loss*") &&
+                         !is_listed(lower_case(name), "*/* *loss* *nll* *xent*") &&
                          is_listed(lower_case(take_last_name(owner)), "*loss *losses");
   if (!is_place && !is_amount) return name;
   text = before;
