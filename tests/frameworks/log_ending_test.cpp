@@ -155,31 +155,44 @@ TEST(LogEnding, PlaceholdersAfterTheLastLossProveNoFailure) {
         << line;
 }
 
+/// Measures a healthy log whose line 21 has `field` in the place of its loss.
+LogMeasurement measured_with(const std::string& field) {
+  const std::string line = "step $n(1) step_time 2.0s ";
+  return measured_text(expanded_reports(line + "loss 3.1\n", 1, 20) +
+                       expanded_reports(line + field + '\n', 21, 21) +
+                       expanded_reports(line + "loss 3.1\n", 22, 30));
+}
+
 TEST(LogEnding, ANanAfterALossWithoutAValuePutsTheRunInDoubt) {
-  const auto measured = [](const std::string& field) {
-    const std::string line = "step $n(1) step_time 2.0s ";
-    return measured_text(expanded_reports(line + "loss 3.1\n", 1, 20) +
-                         expanded_reports(line + field + '\n', 21, 21) +
-                         expanded_reports(line + "loss 3.1\n", 22, 30));
-  };
-  for (const char* field :
-       {"loss of 1,024 tokens: nan", "loss of 1 sample: nan", "Loss Of 8 Ranks: NaN",
-        "cost of 8 batches: nan", "loss on rank 0 - nan", "loss (rank 0, micro 2): -nan",
-        "loss across replicas | nan", "Loss 1: 0.3 Loss 2: nan", "loss[0]=nan",
-        "acc nan loss over 8 GPUs: nan", "loss of 64 clips: nan", "loss over valid tokens: nan",
-        "loss from rank 0: nan", "loss for train: nan", "loss of class no: nan",
-        "loss of class no - nan", "loss (excluding NaN batches): nan", "loss from nan to nan"}) {
-    const LogMeasurement doubted = measured(field);
+  for (const char* field : {"loss of 1,024 tokens: nan",
+                            "loss of 1 sample: nan",
+                            "Loss Of 8 Ranks: NaN",
+                            "cost of 8 batches: nan",
+                            "loss on rank 0 - nan",
+                            "loss (rank 0, micro 2): -nan",
+                            "loss across replicas | nan",
+                            "Loss 1: 0.3 Loss 2: nan",
+                            "loss[0]=nan",
+                            "acc nan loss over 8 GPUs: nan",
+                            "loss of 64 clips: nan",
+                            "loss over valid tokens: nan",
+                            "loss from rank 0: nan",
+                            "loss for train: nan",
+                            "loss of class no: nan",
+                            "loss of class no - nan",
+                            "loss (excluding NaN batches): nan",
+                            "loss from nan to nan",
+                            "loss of 8 time_steps: nan",
+                            "loss after scaling: nan",
+                            "loss (range 0, inf): nan"}) {
+    const LogMeasurement doubted = measured_with(field);
     ASSERT_EQ(warning_codes(doubted), "loss_missing") << field;
     EXPECT_TRUE(doubted.times.is_failure_in_doubt) << field;
-    EXPECT_TRUE(text_after(doubted.times.failure, "may be the loss is NaN (line 21)"));
+    EXPECT_TRUE(text_after(doubted.times.failure, "may be the loss is not finite (line 21)"));
   }
-  EXPECT_EQ(warning_codes(measured("loss" + std::string(300, ' ') + "tensor(nan)")),
+  EXPECT_EQ(warning_codes(measured_with("loss" + std::string(300, ' ') + "tensor(nan)")),
             "loss_missing");
-  // The first of these is from the ModelCheckpoint of Keras.
-  for (const char* field : {"loss improved from inf to 3.1",
-                            "loss of 3 tps: inf",
-                            "loss 3 grad_norm nan",
+  for (const char* field : {"loss 3 grad_norm nan",
                             "loss=3e-05 grad_norm=nan",
                             "loss on rank 0: 3.1 grad_norm: nan",
                             "loss: [3] acc: nan",
@@ -204,7 +217,7 @@ TEST(LogEnding, ANanAfterALossWithoutAValuePutsTheRunInDoubt) {
                             "Loss has NaN: False",
                             "loss lowest so far: nan",
                             "loss: +3 acc nan"})
-    EXPECT_EQ(warning_codes(measured(field)), "") << field;
+    EXPECT_EQ(warning_codes(measured_with(field)), "") << field;
   // A phrase hides no lasting null.
   EXPECT_EQ(warning_codes(measured_text(expanded_reports(
                 "step $n(1) step_time 2.0s loss (excluding NaN batches): null\n"))),
@@ -213,6 +226,22 @@ TEST(LogEnding, ANanAfterALossWithoutAValuePutsTheRunInDoubt) {
   const std::string steps = expanded_reports("step $n(1) step_time 2.0s loss 3.1\n", 2, 30);
   EXPECT_EQ(warning_codes(measured_text("step 1 loss on rank 0: nan\n" + steps)), "loss_missing");
   EXPECT_EQ(warning_codes(measured_text("In fp16, the loss may become NaN\n" + steps)), "");
+}
+
+TEST(LogEnding, AnInfinityPutsTheRunInDoubtUnlessANumberReplacesIt) {
+  for (const char* field :
+       {"loss of 8 steps: inf", "loss on rank 0: -Infinity", "loss of 3 tps: inf",
+        "loss on rank 0: inf - 3 skipped", "loss on rank 0: inf -> skipping 1 step",
+        "loss on rank 0: inf ->", "loss on rank 0: inf tokens 64", "loss changed (inf --> inf)",
+        "loss changed (inf --> nan)", "loss changed (nan --> 3.1)"})
+    EXPECT_EQ(warning_codes(measured_with(field)), "loss_missing") << field;
+  // The first of these is from the ModelCheckpoint of Keras.
+  for (const char* field :
+       {"loss improved from inf to 3.1", "Training loss decreased (inf --> 4.849223).",
+        "Loss Decreased (inf -> 19.89650)", "loss improved: Infinity => -0.5",
+        "loss improved: inf → 3.1", "loss improved: inf to 3.1", "loss 3 grad_norm inf",
+        "loss on rank 0: 3.1 grad_norm: inf", "best loss so far: inf", "loss during inference"})
+    EXPECT_EQ(warning_codes(measured_with(field)), "") << field;
 }
 
 TEST(LogEnding, PaddingDoesNotHideTheNameOfANan) {

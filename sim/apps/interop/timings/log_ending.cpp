@@ -1,10 +1,12 @@
 #include "sim/apps/interop/timings/log_ending.h"
 
 #include <algorithm>
+#include <array>
 #include <charconv>
 #include <utility>
 
 #include "sim/apps/interop/timings/chinese_terms.h"
+#include "sim/apps/interop/timings/line_cursor.h"
 #include "sim/apps/interop/timings/log_text.h"
 #include "sim/apps/interop/timings/metric_name.h"
 #include "sim/base/csv/csv_numbers.h"
@@ -102,6 +104,14 @@ bool is_nonfinite_number(std::string_view value) {
          is_listed(lower_case(value), "nan -nan nan/nan inf -inf infinity -infinity");
 }
 
+bool starts_with_arrow_to_number(std::string_view text) {
+  text.remove_prefix(std::min(text.find_first_not_of(" \t-="), text.size()));
+  return std::ranges::any_of(std::array{">", "→", "to "}, [&](std::string_view arrow) {
+    return text.starts_with(arrow) &&
+           digits_at(text, std::min(text.find_first_not_of(" \t-", arrow.size()), text.size())) > 0;
+  });
+}
+
 }  // namespace
 
 bool is_nonfinite_loss(std::string_view name, std::string_view value) {
@@ -115,7 +125,8 @@ void LogEnding::check_losses(std::string_view text, std::int64_t line) {
   bool is_examined = false, is_setting = false, counts_nans = false, has_zero_loss = false,
        has_rate = false;
   bool is_english = false;
-  std::size_t previous_nan = 0;
+  // The search for a name stops at the previous value of the same kind, which keeps it linear.
+  std::size_t previous_nan = 0, previous_inf = 0;
   for (std::size_t at = 1; at + 2 < text.size(); ++at) {
     const bool is_inf =
         lower(at) == 'i' && lower(at + 1) == 'n' && lower(at + 2) == 'f' && lower(at + 3) != 'o';
@@ -140,12 +151,14 @@ void LogEnding::check_losses(std::string_view text, std::int64_t line) {
     // Darknet's loss precedes its name, as in "3.1 avg loss, 0.001 rate, ".
     const bool is_darknet = has_rate && text.substr(at + 3).starts_with(" avg");
     if (is_hidden || is_darknet || is_nonfinite_loss(name, value)) return note_nonfinite_loss(line);
-    // An infinity after other words may be the first best loss: "loss decreased (inf --> 3.1)".
-    if (is_inf || is_setting || doubtful_line_ || !is_nonfinite_number(value)) continue;
-    const std::string_view before = text.substr(previous_nan, at - previous_nan);
+    if (is_setting || doubtful_line_ || !is_nonfinite_number(value)) continue;
+    std::size_t& previous = is_inf ? previous_inf : previous_nan;
+    const std::string_view before = text.substr(previous, at - previous);
     if (ends_within_phrase(before)) continue;
+    // A best loss starts as an infinity, as in "loss decreased (inf --> 3.1)".
+    if (is_inf && starts_with_arrow_to_number(text.substr(at + value.size()))) continue;
     if (has_loss_without_value(before)) doubtful_line_ = line;
-    previous_nan = at;
+    previous = at;
   }
 }
 
@@ -338,7 +351,7 @@ std::optional<Note> LogEnding::warning() const {
     return doubt("the loss stays null or not finite", gap_.first_line,
                  "that is only a placeholder");
   if (!doubtful_line_) return std::nullopt;
-  return doubt("a value that may be the loss is NaN", *doubtful_line_, "it is not the loss");
+  return doubt("a value that may be the loss is not finite", *doubtful_line_, "it is not the loss");
 }
 
 }  // namespace stepcast

@@ -31,7 +31,7 @@ class LogEnding {
   /// Adds a line that may show an error or an interrupt. If it `has_metrics`, words that may name a
   /// metric or a logging level show nothing. `clock` is its time stamp in seconds, or NaN.
   void add(std::string_view text, std::int64_t line, bool has_metrics, double clock = NAN);
-  /// Looks in any line for a loss that is not finite, or for a NaN that may be a loss.
+  /// Looks in any line for a NaN or an infinity that is a loss, or may be one.
   void check_losses(std::string_view text, std::int64_t line);
   /// Looks for a loss that is null, or a perplexity that is not finite. Both are also placeholders,
   /// so they count only if no finite loss returns, and even then prove no failure.
@@ -97,7 +97,7 @@ class LogEnding {
   LossGap gap_;
   double clock_of_step_ = NAN;
   std::optional<std::int64_t> nonfinite_line_;
-  /// The first line with a NaN that may belong to a loss or to another name.
+  /// The first line with a NaN or an infinity that may belong to a loss or to another name.
   std::optional<std::int64_t> doubtful_line_;
   bool has_trained_ = false, ignores_traceback_ = false, ignores_exception_ = false;
 };

@@ -111,8 +111,10 @@ bool has_loss_without_value(std::string_view text) {
     before = before.substr(0, before.find_last_not_of(kPunctuation) + 1);
     if (names_training_loss(metric_name_in(before))) {
       const std::string_view rest = text.substr(before.size());
+      // The next word may make it the name of another quantity.
+      const std::vector<std::string> words = name_words(rest);
       return !starts_with_value(rest) && !names_evaluation(rest) &&
-             !has_listed_word(name_words(rest), "lowest scale scaler scaling time");
+             (words.empty() || !is_listed(words[0], "lowest scale scaler scaling time"));
     }
     before = before.substr(0, before.find_last_of(kPunctuation) + 1);
   }

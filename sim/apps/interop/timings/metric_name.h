@@ -11,8 +11,8 @@ namespace stepcast {
 /// if the word before it makes it a best value so far or the result of an evaluation.
 std::string metric_name_in(std::string_view text);
 
-/// Returns whether a NaN after `text` is no current value, as in "loss (excluding NaN)" and "loss
-/// from nan to 3.1".
+/// Returns whether a NaN or an infinity after `text` is no current value, as in "loss (excluding
+/// NaN)" and "loss from nan to 3.1".
 bool ends_within_phrase(std::string_view text);
 
 /// Returns whether the last field of `text` names a training loss that has no value yet, as in
