@@ -233,14 +233,17 @@ TEST(LogEnding, AnInfinityPutsTheRunInDoubtUnlessANumberReplacesIt) {
        {"loss of 8 steps: inf", "loss on rank 0: -Infinity", "loss of 3 tps: inf",
         "loss on rank 0: inf - 3 skipped", "loss on rank 0: inf -> skipping 1 step",
         "loss on rank 0: inf ->", "loss on rank 0: inf tokens 64", "loss changed (inf --> inf)",
-        "loss changed (inf --> nan)", "loss changed (nan --> 3.1)"})
+        "loss changed (inf --> nan)", "loss changed (nan --> 3.1)", "loss spike: inf > 10.0",
+        "loss on rank 0: inf -> 0.00e+01", "loss on rank 0: inf -> 3 skipped",
+        "loss on rank 0: inf->skipping", "loss on rank 0: nan→skipping"})
     EXPECT_EQ(warning_codes(measured_with(field)), "loss_missing") << field;
   // The first of these is from the ModelCheckpoint of Keras.
   for (const char* field :
        {"loss improved from inf to 3.1", "Training loss decreased (inf --> 4.849223).",
         "Loss Decreased (inf -> 19.89650)", "loss improved: Infinity => -0.5",
-        "loss improved: inf → 3.1", "loss improved: inf to 3.1", "loss 3 grad_norm inf",
-        "loss on rank 0: 3.1 grad_norm: inf", "best loss so far: inf", "loss during inference"})
+        "loss improved: inf→3.1", "loss decreased ( inf )---> .226", "loss improved: inf to 3.1",
+        "loss 3 grad_norm inf", "loss on rank 0: 3.1 grad_norm: inf", "best loss so far: inf",
+        "loss during inference"})
     EXPECT_EQ(warning_codes(measured_with(field)), "") << field;
 }
 

@@ -104,12 +104,22 @@ bool is_nonfinite_number(std::string_view value) {
          is_listed(lower_case(value), "nan -nan nan/nan inf -inf infinity -infinity");
 }
 
-bool starts_with_arrow_to_number(std::string_view text) {
-  text.remove_prefix(std::min(text.find_first_not_of(" \t-="), text.size()));
-  return std::ranges::any_of(std::array{">", "→", "to "}, [&](std::string_view arrow) {
-    return text.starts_with(arrow) &&
-           digits_at(text, std::min(text.find_first_not_of(" \t-", arrow.size()), text.size())) > 0;
-  });
+/// Returns what follows the arrow or the word "to" that starts `text`, if there is one.
+std::optional<std::string_view> text_after_arrow(std::string_view text) {
+  text.remove_prefix(std::min(text.find_first_not_of(" \t)"), text.size()));
+  const std::size_t shaft = text.find_first_not_of("-=");
+  if (shaft > 0 && char_at(text, shaft) == '>') return text.substr(shaft + 1);
+  if (take_prefix(text, "→") || take_prefix(text, "to ")) return text;
+  return std::nullopt;
+}
+
+/// Returns whether `text` starts with a number that looks measured. An integer may be a count, and
+/// a zero may be a substitute.
+bool starts_with_nonzero_decimal(std::string_view text) {
+  text.remove_prefix(std::min(text.find_first_not_of(" \t(-"), text.size()));
+  const std::string_view number = leading_number(text);
+  return number.find('.') != std::string_view::npos &&
+         number.find_first_of("123456789") < number.find_first_of("eE");
 }
 
 }  // namespace
@@ -151,12 +161,16 @@ void LogEnding::check_losses(std::string_view text, std::int64_t line) {
     // Darknet's loss precedes its name, as in "3.1 avg loss, 0.001 rate, ".
     const bool is_darknet = has_rate && text.substr(at + 3).starts_with(" avg");
     if (is_hidden || is_darknet || is_nonfinite_loss(name, value)) return note_nonfinite_loss(line);
-    if (is_setting || doubtful_line_ || !is_nonfinite_number(value)) continue;
+    if (is_setting || doubtful_line_) continue;
+    // An arrow may follow the value without a space.
+    const std::string_view word(value.begin(), std::ranges::find_if_not(value, is_ascii_letter));
+    const auto next = text_after_arrow(text.substr(at + word.size()));
+    if (!is_nonfinite_number(next ? word : value)) continue;
+    // A best loss starts as an infinity, as in "loss decreased (inf --> 3.1)".
+    if (is_inf && next && starts_with_nonzero_decimal(*next)) continue;
     std::size_t& previous = is_inf ? previous_inf : previous_nan;
     const std::string_view before = text.substr(previous, at - previous);
     if (ends_within_phrase(before)) continue;
-    // A best loss starts as an infinity, as in "loss decreased (inf --> 3.1)".
-    if (is_inf && starts_with_arrow_to_number(text.substr(at + value.size()))) continue;
     if (has_loss_without_value(before)) doubtful_line_ = line;
     previous = at;
   }
