@@ -184,7 +184,10 @@ TEST(LogEnding, ANanAfterALossWithoutAValuePutsTheRunInDoubt) {
                             "loss from nan to nan",
                             "loss of 8 time_steps: nan",
                             "loss after scaling: nan",
-                            "loss (range 0, inf): nan"}) {
+                            "loss (range 0, inf): nan",
+                            "loss (rank 0, max nan->0): nan",
+                            "loss across replicas | -nan",
+                            "loss across replicas | tensor(nan)"}) {
     const LogMeasurement doubted = measured_with(field);
     ASSERT_EQ(warning_codes(doubted), "loss_missing") << field;
     EXPECT_TRUE(doubted.times.is_failure_in_doubt) << field;
@@ -228,14 +231,29 @@ TEST(LogEnding, ANanAfterALossWithoutAValuePutsTheRunInDoubt) {
   EXPECT_EQ(warning_codes(measured_text("In fp16, the loss may become NaN\n" + steps)), "");
 }
 
-TEST(LogEnding, AnInfinityPutsTheRunInDoubtUnlessANumberReplacesIt) {
-  for (const char* field :
-       {"loss of 8 steps: inf", "loss on rank 0: -Infinity", "loss of 3 tps: inf",
-        "loss on rank 0: inf - 3 skipped", "loss on rank 0: inf -> skipping 1 step",
-        "loss on rank 0: inf ->", "loss on rank 0: inf tokens 64", "loss changed (inf --> inf)",
-        "loss changed (inf --> nan)", "loss changed (nan --> 3.1)", "loss spike: inf > 10.0",
-        "loss on rank 0: inf -> 0.00e+01", "loss on rank 0: inf -> 3 skipped",
-        "loss on rank 0: inf->skipping", "loss on rank 0: nan→skipping"})
+TEST(LogEnding, AnInfinityPutsTheRunInDoubtUnlessTheLossImproves) {
+  for (const char* field : {"loss of 8 steps: inf",
+                            "loss on rank 0: -Infinity",
+                            "loss of 3 tps: inf",
+                            "loss on rank 0: inf - 3 skipped",
+                            "loss on rank 0: inf -> skipping 1 step",
+                            "loss on rank 0: inf ->",
+                            "loss on rank 0: inf tokens 64",
+                            "loss changed (inf --> inf)",
+                            "loss changed (inf --> nan)",
+                            "loss decreased (nan --> 3.1)",
+                            "loss decreased (inf --> inf)",
+                            "loss not improved: inf -> skipping",
+                            "loss not improved: inf > 10.0",
+                            "loss of 8 steps | -inf",
+                            "loss (range 0, inf): inf",
+                            "loss of 8 steps: inf -> 100.0 (clamped)",
+                            "loss: inf->100.0",
+                            "loss spike: inf > 10.0",
+                            "loss on rank 0: inf -> 0.00e+01",
+                            "loss on rank 0: inf -> 3 skipped",
+                            "loss on rank 0: inf->skipping",
+                            "loss on rank 0: nan→skipping"})
     EXPECT_EQ(warning_codes(measured_with(field)), "loss_missing") << field;
   // The first of these is from the ModelCheckpoint of Keras.
   for (const char* field :

@@ -113,13 +113,13 @@ std::optional<std::string_view> text_after_arrow(std::string_view text) {
   return std::nullopt;
 }
 
-/// Returns whether `text` starts with a number that looks measured. An integer may be a count, and
-/// a zero may be a substitute.
-bool starts_with_nonzero_decimal(std::string_view text) {
-  text.remove_prefix(std::min(text.find_first_not_of(" \t(-"), text.size()));
-  const std::string_view number = leading_number(text);
-  return number.find('.') != std::string_view::npos &&
-         number.find_first_of("123456789") < number.find_first_of("eE");
+/// Returns whether the text `before` an infinity and that `after` its arrow make it the initial
+/// best loss, as in "loss decreased (inf --> 3.1)". A clamped loss has an arrow too.
+bool reports_improvement(std::string_view before, std::string_view after) {
+  constexpr std::size_t kMaxPhraseBytes = 64;
+  before.remove_prefix(before.size() - std::min(before.size(), kMaxPhraseBytes));
+  after.remove_prefix(std::min(after.find_first_not_of(" \t(-."), after.size()));
+  return digits_at(after) > 0 && has_any_phrase(lower_case(before), {"improved", "decreased"});
 }
 
 }  // namespace
@@ -135,8 +135,10 @@ void LogEnding::check_losses(std::string_view text, std::int64_t line) {
   bool is_examined = false, is_setting = false, counts_nans = false, has_zero_loss = false,
        has_rate = false;
   bool is_english = false;
-  // The search for a name stops at the previous value of the same kind, which keeps it linear.
-  std::size_t previous_nan = 0, previous_inf = 0;
+  // Further searches for a name stop at the previous value, which keeps the time linear.
+  constexpr int kWholeSearches = 4;
+  int searches = 0;
+  std::size_t search_limit = 0;
   for (std::size_t at = 1; at + 2 < text.size(); ++at) {
     const bool is_inf =
         lower(at) == 'i' && lower(at + 1) == 'n' && lower(at + 2) == 'f' && lower(at + 3) != 'o';
@@ -166,13 +168,11 @@ void LogEnding::check_losses(std::string_view text, std::int64_t line) {
     const std::string_view word(value.begin(), std::ranges::find_if_not(value, is_ascii_letter));
     const auto next = text_after_arrow(text.substr(at + word.size()));
     if (!is_nonfinite_number(next ? word : value)) continue;
-    // A best loss starts as an infinity, as in "loss decreased (inf --> 3.1)".
-    if (is_inf && next && starts_with_nonzero_decimal(*next)) continue;
-    std::size_t& previous = is_inf ? previous_inf : previous_nan;
-    const std::string_view before = text.substr(previous, at - previous);
+    if (is_inf && next && reports_improvement(text.substr(0, at), *next)) continue;
+    const std::string_view before = text.substr(search_limit, at - search_limit);
     if (ends_within_phrase(before)) continue;
     if (has_loss_without_value(before)) doubtful_line_ = line;
-    previous = at;
+    if (++searches >= kWholeSearches) search_limit = at;
   }
 }
 

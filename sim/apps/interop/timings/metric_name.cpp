@@ -54,7 +54,10 @@ std::string_view take_metric_name(std::string_view& text) {
 /// Returns the end of `text` after its last decimal point or separator of fields. A separator in
 /// brackets does not count, nor does the comma of "1,024".
 std::string_view last_field_in(std::string_view text) {
-  std::size_t begin = text.find_last_not_of(" \t|") + 1;
+  // A value without a name may have a column of its own, as in "| -nan" and "| tensor(nan)".
+  std::size_t begin = text.find_last_not_of(" \t+-([") + 1;
+  if (text.substr(0, begin).ends_with("tensor")) begin -= std::string_view("tensor").size();
+  begin = text.substr(0, begin).find_last_not_of(" \t|") + 1;
   for (int depth = 0; begin > 0; --begin) {
     const char c = text[begin - 1];
     const bool follows_digit = is_ascii_digit(char_at(text, begin - 2));
