@@ -185,6 +185,9 @@ TEST(LogEnding, ANanAfterALossWithoutAValuePutsTheRunInDoubt) {
                             "loss of 8 time_steps: nan",
                             "loss after scaling: nan",
                             "loss (range 0, inf): nan",
+                            "loss (per rank: 3, inf, inf, inf, inf): nan",
+                            "loss of 8 steps | np.float32(nan)",
+                            "loss of 8 steps | 'nan'",
                             "loss (rank 0, max nan->0): nan",
                             "loss across replicas | -nan",
                             "loss across replicas | tensor(nan)"}) {
@@ -249,6 +252,8 @@ TEST(LogEnding, AnInfinityPutsTheRunInDoubtUnlessTheLossImproves) {
                             "loss (range 0, inf): inf",
                             "loss of 8 steps: inf -> 100.0 (clamped)",
                             "loss: inf->100.0",
+                            "lr decreased | loss of 8 ranks: inf -> 100.0",
+                            "loss has not decreased: inf -> 1e4",
                             "loss spike: inf > 10.0",
                             "loss on rank 0: inf -> 0.00e+01",
                             "loss on rank 0: inf -> 3 skipped",
@@ -262,6 +267,14 @@ TEST(LogEnding, AnInfinityPutsTheRunInDoubtUnlessTheLossImproves) {
         "loss improved: inf→3.1", "loss decreased ( inf )---> .226", "loss improved: inf to 3.1",
         "loss 3 grad_norm inf", "loss on rank 0: 3.1 grad_norm: inf", "best loss so far: inf",
         "loss during inference"})
+    EXPECT_EQ(warning_codes(measured_with(field)), "") << field;
+}
+
+TEST(LogEnding, AnInfiniteLossFailsUnlessItIsTheBestSoFar) {
+  for (const char* field : {"损失: inf", "训练损失：inf", "saved the best | train loss: inf"})
+    EXPECT_EQ(warning_codes(measured_with(field)), "loss_not_finite") << field;
+  for (const char* field :
+       {"Best training loss: inf", "最佳损失: inf", "当前最低训练损失：inf", "最优验证损失: inf"})
     EXPECT_EQ(warning_codes(measured_with(field)), "") << field;
 }
 

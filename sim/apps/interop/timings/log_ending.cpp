@@ -113,13 +113,8 @@ std::optional<std::string_view> text_after_arrow(std::string_view text) {
   return std::nullopt;
 }
 
-/// Returns whether the text `before` an infinity and that `after` its arrow make it the initial
-/// best loss, as in "loss decreased (inf --> 3.1)". A clamped loss has an arrow too.
-bool reports_improvement(std::string_view before, std::string_view after) {
-  constexpr std::size_t kMaxPhraseBytes = 64;
-  before.remove_prefix(before.size() - std::min(before.size(), kMaxPhraseBytes));
-  after.remove_prefix(std::min(after.find_first_not_of(" \t(-."), after.size()));
-  return digits_at(after) > 0 && has_any_phrase(lower_case(before), {"improved", "decreased"});
+bool starts_with_number(std::string_view text) {
+  return is_ascii_digit(char_at(text, text.find_first_not_of(" \t(-.")));
 }
 
 }  // namespace
@@ -135,16 +130,15 @@ void LogEnding::check_losses(std::string_view text, std::int64_t line) {
   bool is_examined = false, is_setting = false, counts_nans = false, has_zero_loss = false,
        has_rate = false;
   bool is_english = false;
-  // Further searches for a name stop at the previous value, which keeps the time linear.
-  constexpr int kWholeSearches = 4;
-  int searches = 0;
-  std::size_t search_limit = 0;
+  // After so many bytes, a search for a name stops at the previous value, to keep the time linear.
+  constexpr std::size_t kBytesOfWholeSearches = 8 << 10;
+  std::size_t searched_bytes = 0, search_limit = 0;
   for (std::size_t at = 1; at + 2 < text.size(); ++at) {
     const bool is_inf =
         lower(at) == 'i' && lower(at + 1) == 'n' && lower(at + 2) == 'f' && lower(at + 3) != 'o';
     const bool is_nan = lower(at) == 'n' && lower(at + 1) == 'a' && lower(at + 2) == 'n';
     if (!(is_inf || is_nan) || is_ascii_letter(text[at - 1]) || text[at - 1] == '_') continue;
-    if (is_nan && !std::exchange(is_english, true))
+    if (!std::exchange(is_english, true))
       if (const auto english = with_english_terms(text)) return check_losses(*english, line);
     if (!std::exchange(is_examined, true)) {
       // A progress bar before its first step, and the settings of a run, have placeholders.
@@ -168,11 +162,13 @@ void LogEnding::check_losses(std::string_view text, std::int64_t line) {
     const std::string_view word(value.begin(), std::ranges::find_if_not(value, is_ascii_letter));
     const auto next = text_after_arrow(text.substr(at + word.size()));
     if (!is_nonfinite_number(next ? word : value)) continue;
-    if (is_inf && next && reports_improvement(text.substr(0, at), *next)) continue;
     const std::string_view before = text.substr(search_limit, at - search_limit);
     if (ends_within_phrase(before)) continue;
+    // A best loss starts as an infinity, as in "loss decreased (inf --> 3.1)".
+    if (is_inf && next && starts_with_number(*next) && ends_with_improvement(before)) continue;
     if (has_loss_without_value(before)) doubtful_line_ = line;
-    if (++searches >= kWholeSearches) search_limit = at;
+    searched_bytes += before.size();
+    if (searched_bytes > kBytesOfWholeSearches) search_limit = at;
   }
 }
 

@@ -13,12 +13,20 @@
 namespace stepcast {
 namespace {
 
+/// The punctuation that may stand between a name and its value.
+constexpr std::string_view kAfterName = " \t:=\"'([+-|>";
+
 /// Removes the name at the end of `text`, with the punctuation after it, and returns that name.
 std::string_view take_last_name(std::string_view& text) {
-  text = text.substr(0, text.find_last_not_of(" \t:=\"'([+-|>") + 1);
+  text = text.substr(0, text.find_last_not_of(kAfterName) + 1);
   const std::string_view name = text.substr(text.find_last_of(" \t:=\"'([{,;|") + 1);
   text.remove_suffix(name.size());
   return name;
+}
+
+/// Returns whether Python prints `word` around a number, as in "tensor(3.1)".
+bool is_wrapper(std::string_view word) {
+  return is_listed(lower_case(word), "tensor array np.float*");
 }
 
 /// Returns whether the `qualifier` of a loss names an evaluation. "Valid tokens" are no such thing.
@@ -39,8 +47,8 @@ std::string_view take_metric_name(std::string_view& text) {
     text = text.substr(0, open);
     name = take_last_name(text);
   }
-  while (is_listed(lower_case(name),
-                   "tensor array np.float* is avg avg) mean total value train train) per token"))
+  while (is_wrapper(name) ||
+         is_listed(lower_case(name), "is avg avg) mean total value train train) per token"))
     name = take_last_name(text);
   std::string_view before = text;
   const std::string_view middle = take_last_name(before), joint = take_last_name(before);
@@ -55,9 +63,8 @@ std::string_view take_metric_name(std::string_view& text) {
 /// brackets does not count, nor does the comma of "1,024".
 std::string_view last_field_in(std::string_view text) {
   // A value without a name may have a column of its own, as in "| -nan" and "| tensor(nan)".
-  std::size_t begin = text.find_last_not_of(" \t+-([") + 1;
-  if (text.substr(0, begin).ends_with("tensor")) begin -= std::string_view("tensor").size();
-  begin = text.substr(0, begin).find_last_not_of(" \t|") + 1;
+  if (std::string_view rest = text; is_wrapper(take_last_name(rest))) text = rest;
+  std::size_t begin = text.find_last_not_of(kAfterName) + 1;
   for (int depth = 0; begin > 0; --begin) {
     const char c = text[begin - 1];
     const bool follows_digit = is_ascii_digit(char_at(text, begin - 2));
@@ -96,6 +103,10 @@ std::string metric_name_in(std::string_view text) {
     name.insert(0, before + ' ');
     before = lower_case(take_last_name(text));
   }
+  if (follows_word && is_listed(before, "train training") &&
+      is_ascii_letter(char_at(text, text.find_last_not_of(' '))) &&
+      is_listed(lower_case(take_last_name(text)), "best lowest"))
+    return "";
   return is_listed(before, "best lowest eval* val valid* test if") ? "" : name;
 }
 
@@ -105,6 +116,11 @@ bool ends_within_phrase(std::string_view text) {
   return is_ascii_letter(char_at(text, text.size() - 1)) &&
          is_listed(lower_case(take_last_name(text)),
                    "from for no not non without excluding ignoring");
+}
+
+bool ends_with_improvement(std::string_view text) {
+  return is_listed(lower_case(take_last_name(text)), "improved decreased") &&
+         !is_listed(lower_case(take_last_name(text)), "not never");
 }
 
 bool has_loss_without_value(std::string_view text) {
