@@ -252,6 +252,7 @@ TEST(LogEnding, AnInfinityPutsTheRunInDoubtUnlessTheLossImproves) {
                             "loss (range 0, inf): inf",
                             "loss of 8 steps: inf -> 100.0 (clamped)",
                             "loss: inf->100.0",
+                            "loss hasn't decreased: inf -> 100",
                             "lr decreased | loss of 8 ranks: inf -> 100.0",
                             "loss has not decreased: inf -> 1e4",
                             "loss spike: inf > 10.0",
@@ -270,11 +271,12 @@ TEST(LogEnding, AnInfinityPutsTheRunInDoubtUnlessTheLossImproves) {
     EXPECT_EQ(warning_codes(measured_with(field)), "") << field;
 }
 
-TEST(LogEnding, AnInfiniteLossFailsUnlessItIsTheBestSoFar) {
-  for (const char* field : {"损失: inf", "训练损失：inf", "saved the best | train loss: inf"})
+TEST(LogEnding, AChineseNameFailsARunWithANanAndPutsItInDoubtWithAnInfinity) {
+  for (const char* field : {"损失: nan", "最小二乘损失: nan", "评估完成 loss: inf"})
     EXPECT_EQ(warning_codes(measured_with(field)), "loss_not_finite") << field;
-  for (const char* field :
-       {"Best training loss: inf", "最佳损失: inf", "当前最低训练损失：inf", "最优验证损失: inf"})
+  for (const char* field : {"损失: inf", "训练损失：inf，学习率：0.001", "最佳损失: inf"})
+    EXPECT_EQ(warning_codes(measured_with(field)), "loss_missing") << field;
+  for (const char* field : {"验证损失: inf", "损失: 3.1, 梯度范数: inf"})
     EXPECT_EQ(warning_codes(measured_with(field)), "") << field;
 }
 

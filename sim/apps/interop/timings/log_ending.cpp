@@ -138,7 +138,7 @@ void LogEnding::check_losses(std::string_view text, std::int64_t line) {
         lower(at) == 'i' && lower(at + 1) == 'n' && lower(at + 2) == 'f' && lower(at + 3) != 'o';
     const bool is_nan = lower(at) == 'n' && lower(at + 1) == 'a' && lower(at + 2) == 'n';
     if (!(is_inf || is_nan) || is_ascii_letter(text[at - 1]) || text[at - 1] == '_') continue;
-    if (!std::exchange(is_english, true))
+    if (is_nan && !std::exchange(is_english, true))
       if (const auto english = with_english_terms(text)) return check_losses(*english, line);
     if (!std::exchange(is_examined, true)) {
       // A progress bar before its first step, and the settings of a run, have placeholders.
@@ -169,6 +169,13 @@ void LogEnding::check_losses(std::string_view text, std::int64_t line) {
     if (has_loss_without_value(before)) doubtful_line_ = line;
     searched_bytes += before.size();
     if (searched_bytes > kBytesOfWholeSearches) search_limit = at;
+  }
+  if (!is_examined || is_english || doubtful_line_) return;
+  // Too few Chinese terms are known to tell a loss from a best loss or a limit, which may be
+  // infinite. An infinity therefore only raises a doubt.
+  if (const auto english = with_english_terms(text)) {
+    check_losses(*english, line);
+    if (std::exchange(nonfinite_line_, std::nullopt)) doubtful_line_ = line;
   }
 }
 

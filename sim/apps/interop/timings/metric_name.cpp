@@ -103,10 +103,6 @@ std::string metric_name_in(std::string_view text) {
     name.insert(0, before + ' ');
     before = lower_case(take_last_name(text));
   }
-  if (follows_word && is_listed(before, "train training") &&
-      is_ascii_letter(char_at(text, text.find_last_not_of(' '))) &&
-      is_listed(lower_case(take_last_name(text)), "best lowest"))
-    return "";
   return is_listed(before, "best lowest eval* val valid* test if") ? "" : name;
 }
 
@@ -120,7 +116,7 @@ bool ends_within_phrase(std::string_view text) {
 
 bool ends_with_improvement(std::string_view text) {
   return is_listed(lower_case(take_last_name(text)), "improved decreased") &&
-         !is_listed(lower_case(take_last_name(text)), "not never");
+         names_training_loss(take_last_name(text));
 }
 
 bool has_loss_without_value(std::string_view text) {
