@@ -186,7 +186,7 @@ TEST(LogEnding, ANanAfterALossWithoutAValuePutsTheRunInDoubt) {
                             "loss after scaling: nan",
                             "loss (range 0, inf): nan",
                             "loss (per rank: 3, inf, inf, inf, inf): nan",
-                            "loss of 8 steps | np.float32(nan)",
+                            "loss of 8 steps | tensor(np.float32(nan))",
                             "loss of 8 steps | 'nan'",
                             "loss (rank 0, max nan->0): nan",
                             "loss across replicas | -nan",
@@ -224,6 +224,9 @@ TEST(LogEnding, ANanAfterALossWithoutAValuePutsTheRunInDoubt) {
                             "loss lowest so far: nan",
                             "loss: +3 acc nan"})
     EXPECT_EQ(warning_codes(measured_with(field)), "") << field;
+  // Infinities that exhaust the searches of a long line hide no NaN.
+  EXPECT_EQ(warning_codes(measured_with(std::string(9000, 'x') + " loss (range 0, inf): nan")),
+            "loss_missing");
   // A phrase hides no lasting null.
   EXPECT_EQ(warning_codes(measured_text(expanded_reports(
                 "step $n(1) step_time 2.0s loss (excluding NaN batches): null\n"))),
@@ -266,18 +269,43 @@ TEST(LogEnding, AnInfinityPutsTheRunInDoubtUnlessTheLossImproves) {
        {"loss improved from inf to 3.1", "Training loss decreased (inf --> 4.849223).",
         "Loss Decreased (inf -> 19.89650)", "loss improved: Infinity => -0.5",
         "loss improved: inf→3.1", "loss decreased ( inf )---> .226", "loss improved: inf to 3.1",
-        "loss 3 grad_norm inf", "loss on rank 0: 3.1 grad_norm: inf", "best loss so far: inf",
-        "loss during inference"})
+        "cross entropy decreased (inf --> 3.1)", "loss 3 grad_norm inf",
+        "loss on rank 0: 3.1 grad_norm: inf", "best loss so far: inf", "loss during inference"})
     EXPECT_EQ(warning_codes(measured_with(field)), "") << field;
 }
 
 TEST(LogEnding, AChineseNameFailsARunWithANanAndPutsItInDoubtWithAnInfinity) {
-  for (const char* field : {"损失: nan", "最小二乘损失: nan", "评估完成 loss: inf"})
+  for (const char* field : {"损失: nan", "损失为nan。", "损失: nan；学习率: 0.1",
+                            "最小二乘损失: nan", "评估完成 loss: inf"})
     EXPECT_EQ(warning_codes(measured_with(field)), "loss_not_finite") << field;
-  for (const char* field : {"损失: inf", "训练损失：inf，学习率：0.001", "最佳损失: inf"})
+  for (const char* field :
+       {"损失: inf", "损失: inf。", "训练损失：inf，学习率：0.001", "最佳损失: inf"})
     EXPECT_EQ(warning_codes(measured_with(field)), "loss_missing") << field;
   for (const char* field : {"验证损失: inf", "损失: 3.1, 梯度范数: inf"})
     EXPECT_EQ(warning_codes(measured_with(field)), "") << field;
+}
+
+TEST(LogEnding, ANanInAColumnWithAChineseNamePutsTheRunInDoubt) {
+  const auto codes = [](const std::string& name) {
+    return warning_codes(measured_text("步数," + name + ",每步耗时(秒)\n" +
+                                       expanded_reports("$n(1),3.1,2.0\n", 1, 20) +
+                                       expanded_reports("$n(1),nan,2.0\n", 21, 30)));
+  };
+  EXPECT_EQ(codes("损失"), "loss_missing");
+  EXPECT_EQ(codes("验证损失"), "");
+}
+
+TEST(LogEnding, AScaledOrClippedLossIsALoss) {
+  for (const char* field : {"scaled_loss: nan", "clip_loss: inf", "loss/clipped_loss: nan"})
+    EXPECT_EQ(warning_codes(measured_with(field)), "loss_not_finite") << field;
+  for (const char* field : {"loss_scale: nan", "loss_clip: inf", "loss/clipfrac: nan"})
+    EXPECT_EQ(warning_codes(measured_with(field)), "") << field;
+  // A finite one hides no null of the main loss.
+  for (const std::string name : {"clip_loss", "loss_scale"})
+    EXPECT_EQ(warning_codes(measured_text(
+                  expanded_reports("step $n(1) step_time 2.0s lm_loss null " + name + " 0.5\n"))),
+              "loss_missing")
+        << name;
 }
 
 TEST(LogEnding, PaddingDoesNotHideTheNameOfANan) {

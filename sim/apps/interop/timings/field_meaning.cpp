@@ -221,10 +221,10 @@ LossRank rank_of_loss(const NameWords& words, const FieldMeaning& meaning) {
     if (const std::size_t at = spaced.rfind(value); at != std::string::npos)
       return field_meaning(meaning.name.substr(at + value.size() - 1), "").loss_rank;
   // The added word makes a perplexity count as a loss.
-  if (meaning.role != FieldRole::kLoss || !names_training_loss(meaning.name + " loss"))
+  if (meaning.role != FieldRole::kLoss || !names_training_loss("loss " + meaning.name))
     return LossRank::kNone;
   // "nan_loss" counts losses, and the word "per" stands for the slash of "train/loss".
-  if (has_listed_word(words, "aux* z zloss kl balanc* router nan") ||
+  if (has_listed_word(words, "aux* z zloss kl balanc* router nan scale* clip*") ||
       is_listed(words.back(), "weight* coef* tokens count"))
     return LossRank::kAuxiliary;
   const bool is_plain = std::ranges::all_of(words, [](const std::string& word) {
@@ -244,9 +244,10 @@ bool names_training_loss(std::string_view name) {
                  words.ends_with("cross entropy");
   for (const std::string& word : split_at(words, " ")) {
     // Records, limits and the results of evaluations start as placeholders.
-    if (is_listed(word,
-                  "best* lowest min max prev* scale* clip* threshold eval* val valid* test if"))
+    if (is_listed(word, "best* lowest min max prev* threshold eval* val valid* test if"))
       return false;
+    // "loss_scale" and "loss/clipfrac" are no losses, but "scaled_loss" and "clip_loss" are.
+    is_loss &= !is_listed(word, "scale* clip*");
     is_loss |= is_listed(word, "*loss loss* nll xent crossentropy");
   }
   return is_loss;

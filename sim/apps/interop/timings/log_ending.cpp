@@ -99,11 +99,6 @@ bool has_warning_tag(std::string_view text) {
   return false;
 }
 
-bool is_nonfinite_number(std::string_view value) {
-  return !value.empty() && !is_ascii_digit(value[0]) &&
-         is_listed(lower_case(value), "nan -nan nan/nan inf -inf infinity -infinity");
-}
-
 /// Returns what follows the arrow or the word "to" that starts `text`, if there is one.
 std::optional<std::string_view> text_after_arrow(std::string_view text) {
   text.remove_prefix(std::min(text.find_first_not_of(" \t)"), text.size()));
@@ -119,8 +114,17 @@ bool starts_with_number(std::string_view text) {
 
 }  // namespace
 
-bool is_nonfinite_loss(std::string_view name, std::string_view value) {
-  return is_nonfinite_number(value) && names_training_loss(name);
+bool is_nonfinite_number(std::string_view value) {
+  return !value.empty() && !is_ascii_digit(value[0]) &&
+         is_listed(lower_case(value), "nan -nan nan/nan inf -inf infinity -infinity");
+}
+
+void LogEnding::check_value(std::string_view name, std::string_view value, std::int64_t line) {
+  if (nonfinite_line_ || !is_nonfinite_number(value)) return;
+  if (names_training_loss(name))
+    nonfinite_line_ = line;
+  else if (!doubtful_line_ && names_training_loss(with_english_terms(name).value_or("")))
+    doubtful_line_ = line;
 }
 
 void LogEnding::check_losses(std::string_view text, std::int64_t line) {
@@ -130,9 +134,10 @@ void LogEnding::check_losses(std::string_view text, std::int64_t line) {
   bool is_examined = false, is_setting = false, counts_nans = false, has_zero_loss = false,
        has_rate = false;
   bool is_english = false;
-  // After so many bytes, a search for a name stops at the previous value, to keep the time linear.
+  // After so many bytes, a search for a name stops at the previous value of the same kind, which
+  // keeps the time linear.
   constexpr std::size_t kBytesOfWholeSearches = 8 << 10;
-  std::size_t searched_bytes = 0, search_limit = 0;
+  std::size_t searched_bytes = 0, limit_of_nan = 0, limit_of_inf = 0;
   for (std::size_t at = 1; at + 2 < text.size(); ++at) {
     const bool is_inf =
         lower(at) == 'i' && lower(at + 1) == 'n' && lower(at + 2) == 'f' && lower(at + 3) != 'o';
@@ -151,17 +156,23 @@ void LogEnding::check_losses(std::string_view text, std::int64_t line) {
     if (is_setting && is_inf) continue;
     std::string_view value = text.substr(at, 16);
     value = value.substr(0, value.find_first_of(" \t,;|\"'()]}>.!"));
+    for (const char* const mark : {"。", "；", "！", "、"})
+      value = value.substr(0, value.find(mark));
     const std::string name = metric_name_in(text.substr(0, at));
     // Megatron-LM only counts such losses, and Transformers logs them as 0.
     const bool is_hidden = name == "of" ? counts_nans : name == "grad_norm" && has_zero_loss;
     // Darknet's loss precedes its name, as in "3.1 avg loss, 0.001 rate, ".
     const bool is_darknet = has_rate && text.substr(at + 3).starts_with(" avg");
-    if (is_hidden || is_darknet || is_nonfinite_loss(name, value)) return note_nonfinite_loss(line);
+    if (is_hidden || is_darknet || (is_nonfinite_number(value) && names_training_loss(name))) {
+      nonfinite_line_ = line;
+      return;
+    }
     if (is_setting || doubtful_line_) continue;
     // An arrow may follow the value without a space.
     const std::string_view word(value.begin(), std::ranges::find_if_not(value, is_ascii_letter));
     const auto next = text_after_arrow(text.substr(at + word.size()));
     if (!is_nonfinite_number(next ? word : value)) continue;
+    std::size_t& search_limit = is_inf ? limit_of_inf : limit_of_nan;
     const std::string_view before = text.substr(search_limit, at - search_limit);
     if (ends_within_phrase(before)) continue;
     // A best loss starts as an infinity, as in "loss decreased (inf --> 3.1)".

@@ -23,8 +23,8 @@ inline constexpr std::string_view kLogEndsInError = "log_ends_in_error",
 /// The code of the warning about a run that may have diverged, or may only log placeholders.
 inline constexpr std::string_view kLossMissing = "loss_missing";
 
-/// Returns whether the field `name` is a training loss, and its `value` is NaN or infinite.
-bool is_nonfinite_loss(std::string_view name, std::string_view value);
+/// Returns whether `value` spells a NaN or an infinity.
+bool is_nonfinite_number(std::string_view value);
 
 class LogEnding {
  public:
@@ -36,8 +36,9 @@ class LogEnding {
   /// Looks for a loss that is null, or a perplexity that is not finite. Both are also placeholders,
   /// so they count only if no finite loss returns, and even then prove no failure.
   void check_missing_loss(const LogRecord& record, const RecordPlace& place);
-  /// `line` is 0 in a binary file.
-  void note_nonfinite_loss(std::int64_t line) { nonfinite_line_ = nonfinite_line_.value_or(line); }
+  /// Checks a cell of a table, or a scalar of a binary file, whose `line` is 0. A loss with a
+  /// Chinese name only raises a doubt.
+  void check_value(std::string_view name, std::string_view value, std::int64_t line);
   /// Notes that `text` reports a new step. That alone is no recovery from an earlier error, since
   /// standard output may be flushed late, and other ranks may continue for a few steps.
   void add_step(std::string_view text, std::int64_t line, bool is_bar, double clock);

@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "sim/apps/interop/timings/chinese_terms.h"
-#include "sim/apps/interop/timings/log_ending.h"
 #include "sim/apps/interop/timings/log_text.h"
 #include "sim/base/plain_text.h"
 
@@ -51,13 +50,11 @@ void LogTable::offer_header(std::string_view line) {
   if (std::ranges::any_of(line, is_ascii_letter) || with_english_terms(line)) offered_ = line;
 }
 
-bool LogTable::has_nonfinite_loss() const {
+void LogTable::check_losses(LogEnding& ending, std::int64_t line) const {
   for (std::size_t i = 0; i < cells_.size(); ++i)
-    if (is_nonfinite_loss(header_.metric && i == header_.value ? cells_[*header_.metric]
-                                                               : std::string_view(header_.names[i]),
-                          cells_[i]))
-      return true;
-  return false;
+    ending.check_value(header_.metric && i == header_.value ? cells_[*header_.metric]
+                                                            : std::string_view(header_.names[i]),
+                       cells_[i], line);
 }
 
 bool LogTable::read_row(std::string_view line, FieldScanner& scanner, LogRecord& record) {
@@ -89,7 +86,7 @@ bool LogTable::read_cells(const Header& header, std::string_view line, FieldScan
   split_row(line, header.separator, cells_);
   if (cells_.size() != header.names.size()) return false;
   const auto is_number = [](std::string_view cell) {
-    return starts_with_number(cell) || is_nonfinite_loss("loss", cell);
+    return starts_with_number(cell) || is_nonfinite_number(cell);
   };
   // Spaces also separate the words of a sentence, so most cells of such a row must be numbers.
   if (header.separator[0] == ' ' &&

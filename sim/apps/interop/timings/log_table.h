@@ -2,6 +2,7 @@
 // Other output may precede the table and interrupt it.
 #pragma once
 
+#include "sim/apps/interop/timings/log_ending.h"
 #include "sim/apps/interop/timings/log_fields.h"
 
 namespace stepcast {
@@ -15,8 +16,8 @@ class LogTable {
   /// Returns whether each row has one metric, named by a cell, as in MLflow's exports. That metric
   /// is the record's last field.
   bool has_metric_column() const { return header_.metric && header_.value; }
-  /// Returns whether the row that was just read has a loss that is NaN or infinite.
-  bool has_nonfinite_loss() const;
+  /// Lets `ending` check each cell of the row that was just read from `line`.
+  void check_losses(LogEnding& ending, std::int64_t line) const;
 
  private:
   struct Header {

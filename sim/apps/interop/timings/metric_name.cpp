@@ -63,7 +63,7 @@ std::string_view take_metric_name(std::string_view& text) {
 /// brackets does not count, nor does the comma of "1,024".
 std::string_view last_field_in(std::string_view text) {
   // A value without a name may have a column of its own, as in "| -nan" and "| tensor(nan)".
-  if (std::string_view rest = text; is_wrapper(take_last_name(rest))) text = rest;
+  for (std::string_view rest = text; is_wrapper(take_last_name(rest));) text = rest;
   std::size_t begin = text.find_last_not_of(kAfterName) + 1;
   for (int depth = 0; begin > 0; --begin) {
     const char c = text[begin - 1];
@@ -116,7 +116,7 @@ bool ends_within_phrase(std::string_view text) {
 
 bool ends_with_improvement(std::string_view text) {
   return is_listed(lower_case(take_last_name(text)), "improved decreased") &&
-         names_training_loss(take_last_name(text));
+         names_training_loss(metric_name_in(text));
 }
 
 bool has_loss_without_value(std::string_view text) {

@@ -15,7 +15,7 @@ std::string metric_name_in(std::string_view text);
 /// NaN)" and "loss from nan to 3.1".
 bool ends_within_phrase(std::string_view text);
 
-/// Returns whether the last two words of `text` report a better loss, as in "loss decreased (".
+/// Returns whether `text` ends with the report of a better loss, as in "loss decreased (".
 bool ends_with_improvement(std::string_view text);
 
 /// Returns whether the last field of `text` names a training loss that has no value yet, as in

@@ -212,7 +212,7 @@ void TimesRecorder::add_text(std::string_view text, bool is_nested_bar) {
   if (!is_row) scanner_.scan(text, scanned_);
   if (text.starts_with("{'train_runtime': ")) times_.ending.recover(line_);
   times_.ending.add(text, line_, scanned_.has_loss, time_stamp_in(scanned_));
-  if (is_row && table_.has_nonfinite_loss()) note_nonfinite_loss();
+  if (is_row) table_.check_losses(times_.ending, line_);
   note_peaks(text);
   if (const LogField* steps = scanned_.find(FieldRole::kStepsPerEpoch))
     times_.steps_per_epoch = steps->value;

@@ -43,7 +43,7 @@ class TimesRecorder {
   /// Adds a scalar of an event file. `date` is in seconds since 1970.
   void add_scalar(std::string_view tag, double value, double step, double date);
   void note_pause(StepInterval::Kind pause);
-  void note_nonfinite_loss() { times_.ending.note_nonfinite_loss(line_); }
+  void add_nonfinite_scalar(std::string_view tag) { times_.ending.check_value(tag, "nan", line_); }
   void note_unread(std::string description) { times_.unread = std::move(description); }
   /// Notes that the program starts again, so that earlier steps do not give the step time.
   void begin_run();
