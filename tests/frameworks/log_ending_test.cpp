@@ -185,6 +185,7 @@ TEST(LogEnding, ANanAfterALossWithoutAValuePutsTheRunInDoubt) {
                             "loss of 8 time_steps: nan",
                             "loss after scaling: nan",
                             "loss (range 0, inf): nan",
+                            "loss (clip_loss=0): nan",
                             "loss (per rank: 3, inf, inf, inf, inf): nan",
                             "loss of 8 steps | tensor(np.float32(nan))",
                             "loss of 8 steps | 'nan'",
@@ -275,11 +276,10 @@ TEST(LogEnding, AnInfinityPutsTheRunInDoubtUnlessTheLossImproves) {
 }
 
 TEST(LogEnding, AChineseNameFailsARunWithANanAndPutsItInDoubtWithAnInfinity) {
-  for (const char* field : {"损失: nan", "损失为nan。", "损失: nan；学习率: 0.1",
-                            "最小二乘损失: nan", "评估完成 loss: inf"})
+  for (const char* field : {"损失: nan", "最小二乘损失: nan", "评估完成 loss: inf"})
     EXPECT_EQ(warning_codes(measured_with(field)), "loss_not_finite") << field;
-  for (const char* field :
-       {"损失: inf", "损失: inf。", "训练损失：inf，学习率：0.001", "最佳损失: inf"})
+  for (const char* field : {"损失: inf", "损失: inf。", "损失为nan。", "损失: nan；学习率: 0.1",
+                            "【损失: nan】", "训练损失：inf，学习率：0.001", "最佳损失: inf"})
     EXPECT_EQ(warning_codes(measured_with(field)), "loss_missing") << field;
   for (const char* field : {"验证损失: inf", "损失: 3.1, 梯度范数: inf"})
     EXPECT_EQ(warning_codes(measured_with(field)), "") << field;
@@ -296,16 +296,19 @@ TEST(LogEnding, ANanInAColumnWithAChineseNamePutsTheRunInDoubt) {
 }
 
 TEST(LogEnding, AScaledOrClippedLossIsALoss) {
-  for (const char* field : {"scaled_loss: nan", "clip_loss: inf", "loss/clipped_loss: nan"})
+  for (const char* field : {"scaled_loss: nan", "clip_loss: inf", "loss/clipped_loss: nan",
+                            "loss_scaled: nan", "scaled_cross_entropy: nan"})
     EXPECT_EQ(warning_codes(measured_with(field)), "loss_not_finite") << field;
   for (const char* field : {"loss_scale: nan", "loss_clip: inf", "loss/clipfrac: nan"})
     EXPECT_EQ(warning_codes(measured_with(field)), "") << field;
-  // A finite one hides no null of the main loss.
-  for (const std::string name : {"clip_loss", "loss_scale"})
-    EXPECT_EQ(warning_codes(measured_text(
-                  expanded_reports("step $n(1) step_time 2.0s lm_loss null " + name + " 0.5\n"))),
+  // A null one may be the main loss, and a finite one hides no null.
+  for (const std::string fields :
+       {"CLIP loss: null", "clip_loss null", "clip off loss null z_loss 0.1",
+        "lm_loss null clip_loss 0.5", "lm_loss null loss_scale 0.5"})
+    EXPECT_EQ(warning_codes(
+                  measured_text(expanded_reports("step $n(1) step_time 2.0s " + fields + '\n'))),
               "loss_missing")
-        << name;
+        << fields;
 }
 
 TEST(LogEnding, PaddingDoesNotHideTheNameOfANan) {

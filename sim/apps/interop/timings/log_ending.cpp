@@ -156,8 +156,6 @@ void LogEnding::check_losses(std::string_view text, std::int64_t line) {
     if (is_setting && is_inf) continue;
     std::string_view value = text.substr(at, 16);
     value = value.substr(0, value.find_first_of(" \t,;|\"'()]}>.!"));
-    for (const char* const mark : {"。", "；", "！", "、"})
-      value = value.substr(0, value.find(mark));
     const std::string name = metric_name_in(text.substr(0, at));
     // Megatron-LM only counts such losses, and Transformers logs them as 0.
     const bool is_hidden = name == "of" ? counts_nans : name == "grad_norm" && has_zero_loss;
@@ -168,10 +166,11 @@ void LogEnding::check_losses(std::string_view text, std::int64_t line) {
       return;
     }
     if (is_setting || doubtful_line_) continue;
-    // An arrow may follow the value without a space.
+    // An arrow or Chinese text may follow the value without a space.
     const std::string_view word(value.begin(), std::ranges::find_if_not(value, is_ascii_letter));
     const auto next = text_after_arrow(text.substr(at + word.size()));
-    if (!is_nonfinite_number(next ? word : value)) continue;
+    const bool ends_ascii = static_cast<unsigned char>(char_at(value, word.size())) >= 0x80;
+    if (!is_nonfinite_number(next || ends_ascii ? word : value)) continue;
     std::size_t& search_limit = is_inf ? limit_of_inf : limit_of_nan;
     const std::string_view before = text.substr(search_limit, at - search_limit);
     if (ends_within_phrase(before)) continue;
