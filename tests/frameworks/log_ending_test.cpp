@@ -186,6 +186,7 @@ TEST(LogEnding, ANanAfterALossWithoutAValuePutsTheRunInDoubt) {
                             "loss after scaling: nan",
                             "loss (range 0, inf): nan",
                             "loss (clip_loss=0): nan",
+                            "loss [aux_loss=0] with z_loss=1: nan",
                             "loss (per rank: 3, inf, inf, inf, inf): nan",
                             "loss of 8 steps | tensor(np.float32(nan))",
                             "loss of 8 steps | 'nan'",
@@ -271,7 +272,8 @@ TEST(LogEnding, AnInfinityPutsTheRunInDoubtUnlessTheLossImproves) {
         "Loss Decreased (inf -> 19.89650)", "loss improved: Infinity => -0.5",
         "loss improved: inf→3.1", "loss decreased ( inf )---> .226", "loss improved: inf to 3.1",
         "cross entropy decreased (inf --> 3.1)", "loss 3 grad_norm inf",
-        "loss on rank 0: 3.1 grad_norm: inf", "best loss so far: inf", "loss during inference"})
+        "loss on rank 0: 3.1 grad_norm: inf", "best loss so far: inf", "loss during inference",
+        "loss en inférence"})
     EXPECT_EQ(warning_codes(measured_with(field)), "") << field;
 }
 
@@ -299,11 +301,12 @@ TEST(LogEnding, AScaledOrClippedLossIsALoss) {
   for (const char* field : {"scaled_loss: nan", "clip_loss: inf", "loss/clipped_loss: nan",
                             "loss_scaled: nan", "scaled_cross_entropy: nan"})
     EXPECT_EQ(warning_codes(measured_with(field)), "loss_not_finite") << field;
-  for (const char* field : {"loss_scale: nan", "loss_clip: inf", "loss/clipfrac: nan"})
+  for (const char* field : {"loss_scale: nan", "loss_clip: inf", "loss/clipfrac: nan",
+                            "loss/clipped_frac: nan", "clip_loss null"})
     EXPECT_EQ(warning_codes(measured_with(field)), "") << field;
   // A null one may be the main loss, and a finite one hides no null.
   for (const std::string fields :
-       {"CLIP loss: null", "clip_loss null", "clip off loss null z_loss 0.1",
+       {"CLIP loss: null", "clip_loss null", "clip loss ema null", "clip off loss null z_loss 0.1",
         "lm_loss null clip_loss 0.5", "lm_loss null loss_scale 0.5"})
     EXPECT_EQ(warning_codes(
                   measured_text(expanded_reports("step $n(1) step_time 2.0s " + fields + '\n'))),

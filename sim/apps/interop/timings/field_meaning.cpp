@@ -220,14 +220,14 @@ LossRank rank_of_loss(const NameWords& words, const FieldMeaning& meaning) {
        {" nan ", " inf ", " null ", " none ", " n/a ", " true ", " false "})
     if (const std::size_t at = spaced.rfind(value); at != std::string::npos)
       return field_meaning(meaning.name.substr(at + value.size() - 1), "").loss_rank;
-  // The added word makes a perplexity count as a loss. A finite "clip_loss" may be only a term.
-  if (meaning.role != FieldRole::kLoss || !names_training_loss(meaning.name + " loss") ||
-      has_listed_word(words, "scale* clip*"))
+  // The added word makes a perplexity count as a loss.
+  if (meaning.role != FieldRole::kLoss || !names_training_loss("loss " + meaning.name))
     return LossRank::kNone;
   // "nan_loss" counts losses, and the word "per" stands for the slash of "train/loss".
   if (has_listed_word(words, "aux* z zloss kl balanc* router nan") ||
       is_listed(words.back(), "weight* coef* tokens count"))
     return LossRank::kAuxiliary;
+  if (has_listed_word(words, "scale* clip*")) return LossRank::kScaled;
   const bool is_plain = std::ranges::all_of(words, [](const std::string& word) {
     return is_listed(word, "loss train training total per");
   });
@@ -247,10 +247,11 @@ bool names_training_loss(std::string_view name) {
     if (is_listed(word, "best* lowest min max prev* threshold eval* val valid* test if"))
       return false;
     // "loss_scale" and "loss/clipfrac" are no losses, but "scaled_loss" and "clip_loss" are.
-    if (is_listed(word, "scale* clip*") && !is_listed(word, "scaled clipped")) is_loss = false;
+    if (is_listed(word, "scale* clip*")) is_loss = false;
     is_loss |= is_listed(word, "*loss loss* nll xent crossentropy");
   }
-  return is_loss || words.ends_with("cross entropy");
+  return is_loss || words.ends_with("cross entropy") || words.ends_with("loss scaled") ||
+         words.ends_with("loss clipped");
 }
 
 double take_multiplier(std::string_view& suffix) {

@@ -39,6 +39,7 @@ enum class FieldRole : std::uint8_t {
 enum class LossRank : std::uint8_t {
   kNone,
   kAuxiliary,  ///< "aux_loss", "loss_weight"
+  kScaled,     ///< "clip_loss", "scaled_loss"
   kNamed,      ///< "lm_loss", "ppl"
   kPlain,      ///< "loss", "train/loss"
 };

@@ -166,11 +166,12 @@ void LogEnding::check_losses(std::string_view text, std::int64_t line) {
       return;
     }
     if (is_setting || doubtful_line_) continue;
-    // An arrow or Chinese text may follow the value without a space.
+    // An arrow, a symbol or Chinese text may follow the value without a space.
     const std::string_view word(value.begin(), std::ranges::find_if_not(value, is_ascii_letter));
     const auto next = text_after_arrow(text.substr(at + word.size()));
-    const bool ends_ascii = static_cast<unsigned char>(char_at(value, word.size())) >= 0x80;
-    if (!is_nonfinite_number(next || ends_ascii ? word : value)) continue;
+    const auto lead_byte = static_cast<unsigned char>(char_at(value, word.size()));
+    const bool ends_word = next || lead_byte == 0xc2 || lead_byte >= 0xe2;
+    if (!is_nonfinite_number(ends_word ? word : value)) continue;
     std::size_t& search_limit = is_inf ? limit_of_inf : limit_of_nan;
     const std::string_view before = text.substr(search_limit, at - search_limit);
     if (ends_within_phrase(before)) continue;

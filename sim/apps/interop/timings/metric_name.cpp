@@ -1,7 +1,6 @@
 #include "sim/apps/interop/timings/metric_name.h"
 
 #include <algorithm>
-#include <utility>
 #include <vector>
 
 #include "sim/apps/interop/timings/field_meaning.h"
@@ -123,22 +122,18 @@ bool ends_with_improvement(std::string_view text) {
 bool has_loss_without_value(std::string_view text) {
   constexpr std::string_view kPunctuation = " \t:=\"'([{,;|";
   text = last_field_in(text);
-  bool has_left_qualifier = false;
   for (std::string_view before = text; !before.empty();) {
     before = before.substr(0, before.find_last_not_of(kPunctuation) + 1);
     if (names_training_loss(metric_name_in(before))) {
       const std::string_view rest = text.substr(before.size());
+      if (names_evaluation(rest)) return false;
       // The next word may make it the name of another quantity.
       const std::vector<std::string> words = name_words(rest);
-      if (!starts_with_value(rest) && !names_evaluation(rest) &&
+      if (!starts_with_value(rest) &&
           (words.empty() || !is_listed(words[0], "lowest scale scaler scaling time")))
         return true;
-      // This name may be within the qualifier of another, as in "loss (clip_loss=0): ".
-      const std::size_t open = before.rfind('(');
-      if (std::exchange(has_left_qualifier, true) || open == std::string_view::npos ||
-          rest.find(')') >= rest.find('('))
-        return false;
-      before = before.substr(0, open + 1);
+      // An earlier name may still lack its value, as in "loss (clip_loss=0): ".
+      text = before;
     }
     before = before.substr(0, before.find_last_of(kPunctuation) + 1);
   }
