@@ -186,6 +186,7 @@ TEST(LogEnding, ANanAfterALossWithoutAValuePutsTheRunInDoubt) {
                             "loss after scaling: nan",
                             "loss (range 0, inf): nan",
                             "loss (clip_loss=0): nan",
+                            "loss: nan×2",
                             "loss [aux_loss=0] with z_loss=1: nan",
                             "loss (per rank: 3, inf, inf, inf, inf): nan",
                             "loss of 8 steps | tensor(np.float32(nan))",
@@ -298,16 +299,23 @@ TEST(LogEnding, ANanInAColumnWithAChineseNamePutsTheRunInDoubt) {
 }
 
 TEST(LogEnding, AScaledOrClippedLossIsALoss) {
-  for (const char* field : {"scaled_loss: nan", "clip_loss: inf", "loss/clipped_loss: nan",
-                            "loss_scaled: nan", "scaled_cross_entropy: nan"})
+  for (const char* field :
+       {"scaled_loss: nan", "clip_loss: inf", "loss/clipped_loss: nan", "loss_scaled: nan",
+        "loss_scaled_avg: nan", "scaled_cross_entropy: nan"})
     EXPECT_EQ(warning_codes(measured_with(field)), "loss_not_finite") << field;
-  for (const char* field : {"loss_scale: nan", "loss_clip: inf", "loss/clipfrac: nan",
-                            "loss/clipped_frac: nan", "clip_loss null"})
+  for (const char* field :
+       {"loss_scale: nan", "loss_clip: inf", "loss/clipfrac: nan", "loss/clipped_frac: nan"})
     EXPECT_EQ(warning_codes(measured_with(field)), "") << field;
+  // A finite one ends its own gap.
+  const std::string line = "step $n(1) step_time 2.0s clip_loss ";
+  EXPECT_EQ(warning_codes(measured_text(expanded_reports(line + "null\n", 1, 5) +
+                                        expanded_reports(line + "3.1\n", 6, 30))),
+            "");
   // A null one may be the main loss, and a finite one hides no null.
   for (const std::string fields :
        {"CLIP loss: null", "clip_loss null", "clip loss ema null", "clip off loss null z_loss 0.1",
-        "lm_loss null clip_loss 0.5", "lm_loss null loss_scale 0.5"})
+        "lm_loss null clip_loss 0.5", "clip off loss null clip_loss 0.5",
+        "lm_loss null loss_scale 0.5"})
     EXPECT_EQ(warning_codes(
                   measured_text(expanded_reports("step $n(1) step_time 2.0s " + fields + '\n'))),
               "loss_missing")

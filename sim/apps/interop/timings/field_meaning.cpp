@@ -247,11 +247,10 @@ bool names_training_loss(std::string_view name) {
     if (is_listed(word, "best* lowest min max prev* threshold eval* val valid* test if"))
       return false;
     // "loss_scale" and "loss/clipfrac" are no losses, but "scaled_loss" and "clip_loss" are.
-    if (is_listed(word, "scale* clip*")) is_loss = false;
+    if (is_listed(word, "scale* clip*") && !is_listed(word, "scaled clipped")) is_loss = false;
     is_loss |= is_listed(word, "*loss loss* nll xent crossentropy");
   }
-  return is_loss || words.ends_with("cross entropy") || words.ends_with("loss scaled") ||
-         words.ends_with("loss clipped");
+  return (is_loss && !words.ends_with("clipped frac")) || words.ends_with("cross entropy");
 }
 
 double take_multiplier(std::string_view& suffix) {

@@ -170,7 +170,8 @@ void LogEnding::check_losses(std::string_view text, std::int64_t line) {
     const std::string_view word(value.begin(), std::ranges::find_if_not(value, is_ascii_letter));
     const auto next = text_after_arrow(text.substr(at + word.size()));
     const auto lead_byte = static_cast<unsigned char>(char_at(value, word.size()));
-    const bool ends_word = next || lead_byte == 0xc2 || lead_byte >= 0xe2;
+    const bool is_accent = lead_byte == 0xc3 && !value.substr(word.size()).starts_with("×");
+    const bool ends_word = next || (lead_byte >= 0x80 && !is_accent);
     if (!is_nonfinite_number(ends_word ? word : value)) continue;
     std::size_t& search_limit = is_inf ? limit_of_inf : limit_of_nan;
     const std::string_view before = text.substr(search_limit, at - search_limit);

@@ -575,11 +575,10 @@ bool FieldScanner::take_missing_value(std::string_view line, std::string_view& t
   const FieldMeaning& named = meaning(label);
   // The label lacks the name in "loss: mean null", and has another field in "clip off ppl nan".
   // The last word alone does not prove that a name is plain.
-  const LossRank rank =
-      named.loss_rank > LossRank::kNone
-          ? named.loss_rank
-          : std::min(meaning(metric_name_in({line.data(), word.data()})).loss_rank,
-                     LossRank::kNamed);
+  LossRank rank = named.loss_rank;
+  if (rank == LossRank::kNone || rank == LossRank::kScaled)
+    rank = std::clamp(meaning(metric_name_in({line.data(), word.data()})).loss_rank,
+                      named.loss_rank, LossRank::kNamed);
   const bool names_loss = rank > LossRank::kNone || named.role == FieldRole::kLoss ||
                           is_listed(named.key, "*loss *ppl *perplexity");
   const bool is_next = follows_missing && !label.empty() && label.data() <= text.data() + 1;
