@@ -187,6 +187,7 @@ TEST(LogEnding, ANanAfterALossWithoutAValuePutsTheRunInDoubt) {
                             "loss (range 0, inf): nan",
                             "loss (clip_loss=0): nan",
                             "loss: nan×2",
+                            "loss: nan÷2",
                             "loss [aux_loss=0] with z_loss=1: nan",
                             "loss (per rank: 3, inf, inf, inf, inf): nan",
                             "loss of 8 steps | tensor(np.float32(nan))",
@@ -304,9 +305,17 @@ TEST(LogEnding, AScaledOrClippedLossIsALoss) {
         "loss_scaled_avg: nan", "scaled_cross_entropy: nan"})
     EXPECT_EQ(warning_codes(measured_with(field)), "loss_not_finite") << field;
   for (const char* field :
-       {"loss_scale: nan", "loss_clip: inf", "loss/clipfrac: nan", "loss/clipped_frac: nan"})
+       {"loss_scale: nan", "loss_clip: inf", "loss/clipfrac: nan", "loss/clipped_frac: nan",
+        "loss/clipped_fraction_0: nan", "loss_scaled_grad_norm: inf"})
     EXPECT_EQ(warning_codes(measured_with(field)), "") << field;
-  // A finite one ends its own gap.
+  // A term in a line of its own does not turn the main loss's line into an evaluation.
+  const auto two_lines = [](const std::string& loss) {
+    return "step $n(1) step_time 2.0s loss " + loss + " val_loss 3.0\nstep $n(1) clip_loss 0.1\n";
+  };
+  EXPECT_EQ(warning_codes(measured_text(expanded_reports(two_lines("3.1"), 1, 20) +
+                                        expanded_reports(two_lines("null"), 21, 40))),
+            "loss_missing");
+  // A finite "clip_loss" ends its own gap.
   const std::string line = "step $n(1) step_time 2.0s clip_loss ";
   EXPECT_EQ(warning_codes(measured_text(expanded_reports(line + "null\n", 1, 5) +
                                         expanded_reports(line + "3.1\n", 6, 30))),
@@ -314,7 +323,8 @@ TEST(LogEnding, AScaledOrClippedLossIsALoss) {
   // A null one may be the main loss, and a finite one hides no null.
   for (const std::string fields :
        {"CLIP loss: null", "clip_loss null", "clip loss ema null", "clip off loss null z_loss 0.1",
-        "lm_loss null clip_loss 0.5", "clip off loss null clip_loss 0.5",
+        "lm_loss null clip_loss 0.5", "clip_loss null loss/clipped_ratio 0.1",
+        "scaled_loss null loss_scaled_by 1024", "clip off loss null clip_loss 0.5",
         "lm_loss null loss_scale 0.5"})
     EXPECT_EQ(warning_codes(
                   measured_text(expanded_reports("step $n(1) step_time 2.0s " + fields + '\n'))),

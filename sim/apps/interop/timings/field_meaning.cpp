@@ -242,15 +242,20 @@ bool names_training_loss(std::string_view name) {
       words, [](char c) { return !is_ascii_letter(c); }, ' ');
   // Marian, Paddle and MXNet use these names. Within any other, "cost" is usually a time.
   bool is_loss = words == "cost" || words == "avg cost" || words == "train cost";
+  bool is_scaled = false;
   for (const std::string& word : split_at(words, " ")) {
     // Records, limits and the results of evaluations start as placeholders.
     if (is_listed(word, "best* lowest min max prev* threshold eval* val valid* test if"))
       return false;
     // "loss_scale" and "loss/clipfrac" are no losses, but "scaled_loss" and "clip_loss" are.
-    if (is_listed(word, "scale* clip*") && !is_listed(word, "scaled clipped")) is_loss = false;
+    if (is_listed(word, "scaled clipped"))
+      is_scaled = true;
+    else if (is_listed(word, "scale* clip*") ||
+             (is_scaled && is_listed(word, "frac* ratio rate norm count by")))
+      is_loss = false;
     is_loss |= is_listed(word, "*loss loss* nll xent crossentropy");
   }
-  return (is_loss && !words.ends_with("clipped frac")) || words.ends_with("cross entropy");
+  return is_loss || words.ends_with("cross entropy");
 }
 
 double take_multiplier(std::string_view& suffix) {

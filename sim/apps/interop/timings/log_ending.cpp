@@ -170,7 +170,8 @@ void LogEnding::check_losses(std::string_view text, std::int64_t line) {
     const std::string_view word(value.begin(), std::ranges::find_if_not(value, is_ascii_letter));
     const auto next = text_after_arrow(text.substr(at + word.size()));
     const auto lead_byte = static_cast<unsigned char>(char_at(value, word.size()));
-    const bool is_accent = lead_byte == 0xc3 && !value.substr(word.size()).starts_with("×");
+    const bool is_accent =
+        lead_byte == 0xc3 && !has_any_phrase(value.substr(word.size(), 2), {"×", "÷"});
     const bool ends_word = next || (lead_byte >= 0x80 && !is_accent);
     if (!is_nonfinite_number(ends_word ? word : value)) continue;
     std::size_t& search_limit = is_inf ? limit_of_inf : limit_of_nan;
@@ -203,6 +204,8 @@ void LogEnding::check_missing_loss(const LogRecord& record, const RecordPlace& p
   const LossRank missing = record.missing_loss;
   LossRank finite = LossRank::kNone;
   for (const LogField& field : record.fields) finite = std::max(finite, field.meaning->loss_rank);
+  // In a log that also has a higher rank, a scaled or clipped loss is only a term.
+  if (finite == LossRank::kScaled && gap_.rank > finite) finite = LossRank::kNone;
   if (finite > LossRank::kNone) {
     if (finite >= missing &&
         (gap_.steps == 0 || (finite >= gap_.rank && (record.has_loss || !is_other_work))))
