@@ -300,9 +300,9 @@ TEST(LogEnding, ANanInAColumnWithAChineseNamePutsTheRunInDoubt) {
 }
 
 TEST(LogEnding, AScaledOrClippedLossIsALoss) {
-  for (const char* field :
-       {"scaled_loss: nan", "clip_loss: inf", "loss/clipped_loss: nan", "loss_scaled: nan",
-        "loss_scaled_avg: nan", "scaled_cross_entropy: nan"})
+  for (const char* field : {"scaled_loss: nan", "clip_loss: inf", "loss/clipped_loss: nan",
+                            "loss_scaled: nan", "loss_scaled_avg: nan", "loss_scaled_by_accum: nan",
+                            "scaled_loss_norm: nan", "scaled_cross_entropy: nan"})
     EXPECT_EQ(warning_codes(measured_with(field)), "loss_not_finite") << field;
   for (const char* field :
        {"loss_scale: nan", "loss_clip: inf", "loss/clipfrac: nan", "loss/clipped_frac: nan",
@@ -314,6 +314,12 @@ TEST(LogEnding, AScaledOrClippedLossIsALoss) {
   };
   EXPECT_EQ(warning_codes(measured_text(expanded_reports(two_lines("3.1"), 1, 20) +
                                         expanded_reports(two_lines("null"), 21, 40))),
+            "loss_missing");
+  // Nor does it hide a null when the steps begin to repeat an evaluation's result.
+  EXPECT_EQ(warning_codes(measured_text(
+                expanded_reports("step $n(1) step_time 2.0s loss 3.1 clip_loss 0.1\n", 1, 20) +
+                expanded_reports("step $n(1) step_time 2.0s loss null clip_loss 0.1 val_loss 3.0\n",
+                                 21, 40))),
             "loss_missing");
   // A finite "clip_loss" ends its own gap.
   const std::string line = "step $n(1) step_time 2.0s clip_loss ";

@@ -251,11 +251,13 @@ bool names_training_loss(std::string_view name) {
     if (is_listed(word, "scaled clipped"))
       is_scaled = true;
     else if (is_listed(word, "scale* clip*") ||
-             (is_scaled && is_listed(word, "frac* ratio rate norm count by")))
+             (is_scaled && is_listed(word, "frac* ratio rate count")))
       is_loss = false;
     is_loss |= is_listed(word, "*loss loss* nll xent crossentropy");
   }
-  return is_loss || words.ends_with("cross entropy");
+  const bool is_other_quantity =
+      is_scaled && (words.ends_with("scaled by") || words.ends_with("grad norm"));
+  return (is_loss && !is_other_quantity) || words.ends_with("cross entropy");
 }
 
 double take_multiplier(std::string_view& suffix) {

@@ -204,8 +204,12 @@ void LogEnding::check_missing_loss(const LogRecord& record, const RecordPlace& p
   const LossRank missing = record.missing_loss;
   LossRank finite = LossRank::kNone;
   for (const LogField& field : record.fields) finite = std::max(finite, field.meaning->loss_rank);
-  // In a log that also has a higher rank, a scaled or clipped loss is only a term.
-  if (finite == LossRank::kScaled && gap_.rank > finite) finite = LossRank::kNone;
+  // After a loss of a higher rank, a scaled or clipped one may be only a term. It then ends no gap,
+  // and makes no later report look like an evaluation.
+  if (finite == LossRank::kScaled && gap_.rank > finite) {
+    finite = LossRank::kNone;
+    gap_.evaluation_in_steps = std::max(gap_.evaluation_in_steps, evaluation);
+  }
   if (finite > LossRank::kNone) {
     if (finite >= missing &&
         (gap_.steps == 0 || (finite >= gap_.rank && (record.has_loss || !is_other_work))))
