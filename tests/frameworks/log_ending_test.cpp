@@ -300,13 +300,15 @@ TEST(LogEnding, ANanInAColumnWithAChineseNamePutsTheRunInDoubt) {
 }
 
 TEST(LogEnding, AScaledOrClippedLossIsALoss) {
-  for (const char* field : {"scaled_loss: nan", "clip_loss: inf", "loss/clipped_loss: nan",
-                            "loss_scaled: nan", "loss_scaled_avg: nan", "loss_scaled_by_accum: nan",
-                            "scaled_loss_norm: nan", "scaled_cross_entropy: nan"})
+  for (const char* field :
+       {"scaled_loss: nan", "clip_loss: inf", "loss/clipped_loss: nan", "loss_scaled: nan",
+        "loss_scaled_avg: nan", "loss_scaled_by_accum: nan", "scaled_loss_norm: nan",
+        "loss_scaled_by_token_count: nan", "scaled_cross_entropy: nan"})
     EXPECT_EQ(warning_codes(measured_with(field)), "loss_not_finite") << field;
   for (const char* field :
        {"loss_scale: nan", "loss_clip: inf", "loss/clipfrac: nan", "loss/clipped_frac: nan",
-        "loss/clipped_fraction_0: nan", "loss_scaled_grad_norm: inf"})
+        "loss/clipped_fraction_0: nan", "loss_scaled_grad_norm: inf",
+        "loss_scaled_gradient_norm_0: inf", "loss/clipped_norm: inf", "loss_scaled_by_factor: inf"})
     EXPECT_EQ(warning_codes(measured_with(field)), "") << field;
   // A term in a line of its own does not turn the main loss's line into an evaluation.
   const auto two_lines = [](const std::string& loss) {

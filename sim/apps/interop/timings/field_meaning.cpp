@@ -248,15 +248,17 @@ bool names_training_loss(std::string_view name) {
     if (is_listed(word, "best* lowest min max prev* threshold eval* val valid* test if"))
       return false;
     // "loss_scale" and "loss/clipfrac" are no losses, but "scaled_loss" and "clip_loss" are.
-    if (is_listed(word, "scaled clipped"))
-      is_scaled = true;
+    // The words after "by" name a divisor, as in "loss_scaled_by_token_count".
+    if (is_listed(word, "scaled clipped by"))
+      is_scaled = word != "by";
     else if (is_listed(word, "scale* clip*") ||
-             (is_scaled && is_listed(word, "frac* ratio rate count")))
+             (is_scaled && is_listed(word, "frac* ratio rate count grad*")))
       is_loss = false;
     is_loss |= is_listed(word, "*loss loss* nll xent crossentropy");
   }
-  const bool is_other_quantity =
-      is_scaled && (words.ends_with("scaled by") || words.ends_with("grad norm"));
+  const bool is_other_quantity = words.ends_with("scaled by") ||
+                                 words.ends_with("scaled by factor") ||
+                                 words.ends_with("clipped norm");
   return (is_loss && !is_other_quantity) || words.ends_with("cross entropy");
 }
 
