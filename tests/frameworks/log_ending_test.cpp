@@ -303,6 +303,7 @@ TEST(LogEnding, AScaledOrClippedLossIsALoss) {
   for (const char* field :
        {"scaled_loss: nan", "clip_loss: inf", "loss/clipped_loss: nan", "loss_scaled: nan",
         "loss_scaled_avg: nan", "loss_scaled_by_accum: nan", "scaled_loss_norm: nan",
+        "loss_unscaled_by_factor: nan", "loss_scaled_for_grad_accum: nan",
         "loss_scaled_by_token_count: nan", "scaled_cross_entropy: nan"})
     EXPECT_EQ(warning_codes(measured_with(field)), "loss_not_finite") << field;
   for (const char* field :

@@ -242,7 +242,7 @@ bool names_training_loss(std::string_view name) {
       words, [](char c) { return !is_ascii_letter(c); }, ' ');
   // Marian, Paddle and MXNet use these names. Within any other, "cost" is usually a time.
   bool is_loss = words == "cost" || words == "avg cost" || words == "train cost";
-  bool is_scaled = false;
+  bool is_scaled = false, is_gradient = false;
   for (const std::string& word : split_at(words, " ")) {
     // Records, limits and the results of evaluations start as placeholders.
     if (is_listed(word, "best* lowest min max prev* threshold eval* val valid* test if"))
@@ -252,13 +252,15 @@ bool names_training_loss(std::string_view name) {
     if (is_listed(word, "scaled clipped by"))
       is_scaled = word != "by";
     else if (is_listed(word, "scale* clip*") ||
-             (is_scaled && is_listed(word, "frac* ratio rate count grad*")))
+             (is_scaled && is_listed(word, "frac* ratio rate count")) ||
+             (is_gradient && word == "norm"))
       is_loss = false;
+    is_gradient |= is_scaled && word.starts_with("grad");
     is_loss |= is_listed(word, "*loss loss* nll xent crossentropy");
   }
-  const bool is_other_quantity = words.ends_with("scaled by") ||
-                                 words.ends_with("scaled by factor") ||
-                                 words.ends_with("clipped norm");
+  const bool is_other_quantity = words.ends_with(" scaled by") ||
+                                 words.ends_with(" scaled by factor") ||
+                                 words.ends_with(" clipped norm");
   return (is_loss && !is_other_quantity) || words.ends_with("cross entropy");
 }
 
