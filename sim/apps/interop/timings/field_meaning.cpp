@@ -252,13 +252,13 @@ bool names_training_loss(std::string_view name) {
     if (is_listed(word, "scaled clipped by"))
       is_scaled = word != "by";
     else if (is_listed(word, "scale* clip*") ||
-             (is_scaled && is_listed(word, "frac* ratio rate count")) ||
-             (is_gradient && word == "norm"))
+             (is_scaled && is_listed(word, "frac* ratio rate count")))
       is_loss = false;
-    is_gradient |= is_scaled && word.starts_with("grad");
+    if (is_listed(word, "grad grads gradient* gradnorm*")) is_gradient = is_scaled;
+    if (is_listed(word, "accum* penalty *loss loss*")) is_gradient = false;
     is_loss |= is_listed(word, "*loss loss* nll xent crossentropy");
   }
-  const bool is_other_quantity = words.ends_with(" scaled by") ||
+  const bool is_other_quantity = is_gradient || words.ends_with(" scaled by") ||
                                  words.ends_with(" scaled by factor") ||
                                  words.ends_with(" clipped norm");
   return (is_loss && !is_other_quantity) || words.ends_with("cross entropy");
