@@ -303,6 +303,7 @@ TEST(LogEnding, AScaledOrClippedLossIsALoss) {
   for (const char* field :
        {"scaled_loss: nan", "clip_loss: inf", "loss/clipped_loss: nan", "loss_scaled: nan",
         "loss_scaled_avg: nan", "loss_scaled_by_accum: nan", "scaled_loss_norm: nan",
+        "scaled_grad_nll: nan", "loss_scaled_grad_acc: nan", "scaled_loss_no_grad: nan",
         "loss_unscaled_by: nan", "loss_unclipped_norm: nan", "scaled_grad_loss_by_norm: nan",
         "scaled_loss_grad_penalty: nan", "loss_unscaled_by_factor: nan",
         "loss_scaled_for_grad_accum: nan", "loss_scaled_by_token_count: nan",
@@ -311,8 +312,8 @@ TEST(LogEnding, AScaledOrClippedLossIsALoss) {
   for (const char* field :
        {"loss_scale: nan", "loss_clip: inf", "loss/clipfrac: nan", "loss/clipped_frac: nan",
         "loss/clipped_fraction_0: nan", "loss_scaled_grad_norm: inf", "loss_scaled_grad: inf",
-        "loss/clipped_gradnorm: inf", "loss_scaled_gradient_norm_0: inf", "loss/clipped_norm: inf",
-        "loss_scaled_by_factor: inf"})
+        "loss/clipped_token_fraction: nan", "loss/clipped_gradnorm: inf",
+        "loss_scaled_gradient_norm_0: inf", "loss/clipped_norm: inf", "loss_scaled_by_factor: inf"})
     EXPECT_EQ(warning_codes(measured_with(field)), "") << field;
   // A term in a line of its own does not turn the main loss's line into an evaluation.
   const auto two_lines = [](const std::string& loss) {

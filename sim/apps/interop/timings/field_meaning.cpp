@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "sim/apps/interop/timings/line_cursor.h"
 #include "sim/apps/interop/timings/log_text.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/text_encoding.h"
@@ -234,6 +235,15 @@ LossRank rank_of_loss(const NameWords& words, const FieldMeaning& meaning) {
   return is_plain ? LossRank::kPlain : LossRank::kNamed;
 }
 
+/// Returns whether the `ending` of a loss's name, such as "_clipped_frac", makes it another
+/// quantity. Any ending that is not known leaves it a loss.
+bool names_quantity_of_scaling(std::string_view ending) {
+  return (take_prefix(ending, "_scaled_") || take_prefix(ending, "_clipped_")) &&
+         is_listed(ending,
+                   "frac* token_frac* ratio rate count norm by by_factor grad grads gradient "
+                   "gnorm gradnorm* grad_norm* gradient_norm* grad_l_norm");
+}
+
 }  // namespace
 
 bool names_training_loss(std::string_view name) {
@@ -242,26 +252,21 @@ bool names_training_loss(std::string_view name) {
       words, [](char c) { return !is_ascii_letter(c); }, ' ');
   // Marian, Paddle and MXNet use these names. Within any other, "cost" is usually a time.
   bool is_loss = words == "cost" || words == "avg cost" || words == "train cost";
-  bool is_scaled = false, is_gradient = false;
+  std::string ending;  // the words after the last one for a loss, joined by underscores
   for (const std::string& word : split_at(words, " ")) {
     // Records, limits and the results of evaluations start as placeholders.
     if (is_listed(word, "best* lowest min max prev* threshold eval* val valid* test if"))
       return false;
     // "loss_scale" and "loss/clipfrac" are no losses, but "scaled_loss" and "clip_loss" are.
-    // The words after "by" name a divisor, as in "loss_scaled_by_token_count".
-    if (is_listed(word, "scaled clipped by"))
-      is_scaled = word != "by";
-    else if (is_listed(word, "scale* clip*") ||
-             (is_scaled && is_listed(word, "frac* ratio rate count")))
-      is_loss = false;
-    if (is_listed(word, "grad grads gradient* gradnorm*")) is_gradient = is_scaled;
-    if (is_listed(word, "accum* penalty *loss loss*")) is_gradient = false;
-    is_loss |= is_listed(word, "*loss loss* nll xent crossentropy");
+    if (is_listed(word, "scale* clip*") && !is_listed(word, "scaled clipped")) is_loss = false;
+    const bool is_loss_word = is_listed(word, "*loss loss* nll xent crossentropy");
+    is_loss |= is_loss_word;
+    if (is_loss_word)
+      ending.clear();
+    else
+      ending += '_' + word;
   }
-  const bool is_other_quantity = is_gradient || words.ends_with(" scaled by") ||
-                                 words.ends_with(" scaled by factor") ||
-                                 words.ends_with(" clipped norm");
-  return (is_loss && !is_other_quantity) || words.ends_with("cross entropy");
+  return (is_loss && !names_quantity_of_scaling(ending)) || words.ends_with("cross entropy");
 }
 
 double take_multiplier(std::string_view& suffix) {
