@@ -300,14 +300,27 @@ TEST(LogEnding, ANanInAColumnWithAChineseNamePutsTheRunInDoubt) {
 }
 
 TEST(LogEnding, AScaledOrClippedLossIsALoss) {
-  for (const char* field :
-       {"scaled_loss: nan", "clip_loss: inf", "loss/clipped_loss: nan", "loss_scaled: nan",
-        "loss_scaled_avg: nan", "loss_scaled_by_accum: nan", "scaled_loss_norm: nan",
-        "scaled_grad_nll: nan", "loss_scaled_grad_acc: nan", "scaled_loss_no_grad: nan",
-        "loss_unscaled_by: nan", "loss_unclipped_norm: nan", "scaled_grad_loss_by_norm: nan",
-        "scaled_loss_grad_penalty: nan", "loss_unscaled_by_factor: nan",
-        "loss_scaled_for_grad_accum: nan", "loss_scaled_by_token_count: nan",
-        "scaled_cross_entropy: nan"})
+  for (const char* field : {"scaled_loss: nan",
+                            "clip_loss: inf",
+                            "loss/clipped_loss: nan",
+                            "loss_scaled: nan",
+                            "loss_scaled_avg: nan",
+                            "loss_scaled_by_accum: nan",
+                            "scaled_loss_norm: nan",
+                            "loss_scaled_norm: nan",
+                            "loss_scaled_by_8: nan",
+                            "loss_scaled_grad_norm_penalty: nan",
+                            "scaled_grad_nll: nan",
+                            "loss_scaled_grad_acc: nan",
+                            "scaled_loss_no_grad: nan",
+                            "loss_unscaled_by: nan",
+                            "loss_unclipped_norm: nan",
+                            "scaled_grad_loss_by_norm: nan",
+                            "scaled_loss_grad_penalty: nan",
+                            "loss_unscaled_by_factor: nan",
+                            "loss_scaled_for_grad_accum: nan",
+                            "loss_scaled_by_token_count: nan",
+                            "scaled_cross_entropy: nan"})
     EXPECT_EQ(warning_codes(measured_with(field)), "loss_not_finite") << field;
   for (const char* field :
        {"loss_scale: nan", "loss_clip: inf", "loss/clipfrac: nan", "loss/clipped_frac: nan",

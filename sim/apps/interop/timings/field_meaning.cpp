@@ -240,8 +240,8 @@ LossRank rank_of_loss(const NameWords& words, const FieldMeaning& meaning) {
 bool names_quantity_of_scaling(std::string_view ending) {
   return (take_prefix(ending, "_scaled_") || take_prefix(ending, "_clipped_")) &&
          is_listed(ending,
-                   "frac* token_frac* ratio rate count norm by by_factor grad grads gradient "
-                   "gnorm gradnorm* grad_norm* gradient_norm* grad_l_norm");
+                   "frac fraction token_frac token_fraction ratio rate count by_factor grad grads "
+                   "gradient gnorm gradnorm grad_norm gradient_norm");
 }
 
 }  // namespace
@@ -266,6 +266,8 @@ bool names_training_loss(std::string_view name) {
     else
       ending += '_' + word;
   }
+  // "loss_scaled_by_8" and "loss_scaled_norm", which may be normalized, remain losses.
+  if (words.ends_with("loss scaled by") || words.ends_with("loss clipped norm")) return false;
   return (is_loss && !names_quantity_of_scaling(ending)) || words.ends_with("cross entropy");
 }
 
