@@ -266,7 +266,7 @@ bool names_training_loss(std::string_view name) {
     else
       ending += '_' + word;
   }
-  // "loss_scaled_by_8" and "loss_scaled_norm", which may be normalized, remain losses.
+  // These name a factor and a norm. "loss_scaled_by_8" and "loss_scaled_norm" may be losses.
   if (words.ends_with("loss scaled by") || words.ends_with("loss clipped norm")) return false;
   return (is_loss && !names_quantity_of_scaling(ending)) || words.ends_with("cross entropy");
 }
