@@ -108,7 +108,7 @@ std::optional<std::string_view> text_after_arrow(std::string_view text) {
   return std::nullopt;
 }
 
-bool starts_with_number(std::string_view text) {
+bool starts_with_signed_number(std::string_view text) {
   return is_ascii_digit(char_at(text, text.find_first_not_of(" \t(-.")));
 }
 
@@ -178,7 +178,8 @@ void LogEnding::check_losses(std::string_view text, std::int64_t line) {
     const std::string_view before = text.substr(search_limit, at - search_limit);
     if (ends_within_phrase(before)) continue;
     // A best loss starts as an infinity, as in "loss decreased (inf --> 3.1)".
-    if (is_inf && next && starts_with_number(*next) && ends_with_improvement(before)) continue;
+    if (is_inf && next && starts_with_signed_number(*next) && ends_with_improvement(before))
+      continue;
     if (has_loss_without_value(before)) doubtful_line_ = line;
     searched_bytes += before.size();
     if (searched_bytes > kBytesOfWholeSearches) search_limit = at;
