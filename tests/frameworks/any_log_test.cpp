@@ -257,7 +257,7 @@ TEST(AnyLog, AChangeOfTheUtcOffsetIsNoStall) {
   EXPECT_EQ(times.last_date, 1772323200 + 3600 + 800);
 }
 
-// samples/write_events.py wrote both files with the tensorboard package.
+// samples/write_events.py wrote the event files with the tensorboard package.
 TEST(AnyLog, EventFilesHaveSimpleValuesOrTensors) {
   const std::vector<std::string> files = {kLogSamples + "resumed.tfevents",
                                           kLogSamples + "started.tfevents"};
@@ -273,6 +273,11 @@ TEST(AnyLog, EventFilesHaveSimpleValuesOrTensors) {
   EXPECT_EQ(measured_text(bytes.substr(0, bytes.size() - 9)).figures.step_time, Seconds(2));
   bytes[bytes.size() - 9] ^= 1;
   EXPECT_EQ(warning_codes(measured_text(bytes)), "unread_part_of_log");
+}
+
+TEST(AnyLog, ANanWithAChineseTagInAnEventFilePutsTheRunInDoubt) {
+  const TrainingLog log = read_training_log(kLogSamples + "diverged.tfevents");
+  EXPECT_TRUE(measurement_of(log, timed_scenario()).times.is_failure_in_doubt);
 }
 
 TEST(TypedMeasurement, EveryUnitGivesTheStepTime) {

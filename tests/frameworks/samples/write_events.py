@@ -4,12 +4,13 @@ from tensorboard.summary.writer.record_writer import RecordWriter  # type: ignor
 from tensorboard.util.tensor_util import make_tensor_proto  # type: ignore
 
 
-def write(name: str, start: float, first_step: int, as_tensors: bool) -> None:
+def write(name: str, start: float, first_step: int, as_tensors: bool,
+          loss: tuple[str, float] = ("train/loss", 3.5)) -> None:
     with open(name, "wb") as file:
         writer = RecordWriter(file)
         writer.write(Event(wall_time=start, file_version="brain.Event:2").SerializeToString())
         for step in range(10, 90, 10):
-            for tag, number in (("train/loss", 3.5), ("perf/step_time", 2000.0)):
+            for tag, number in (loss, ("perf/step_time", 2000.0)):
                 event = Event(wall_time=start + 2.01 * step, step=first_step + step)
                 if as_tensors:
                     event.summary.value.add(tag=tag, tensor=make_tensor_proto(number))
@@ -20,3 +21,4 @@ def write(name: str, start: float, first_step: int, as_tensors: bool) -> None:
 
 write("started.tfevents", 1772323200.0, 0, as_tensors=False)
 write("resumed.tfevents", 1772324200.0, 50, as_tensors=True)
+write("diverged.tfevents", 1772323200.0, 0, as_tensors=False, loss=("损失", float("nan")))
