@@ -51,7 +51,7 @@ stepcast_test_group(commands SOURCES tools/cli tools/python/stepcast
 stepcast_test_group(recorder NARROW tools/cli sim/question sim/apps/judge/probe sim/apps/html
                     SOURCES tools/python/stepcast_capture tools/preload tools/cli/capture tools/cli/isolation sim/capture
                             sim/apps/choose/advice
-                    SCRIPTS capture capture_* isolation timed_profile)
+                    SCRIPTS capture capture_* isolation* timed_profile)
 stepcast_test_group(kernels NARROW tools/cli sim/question
                     SOURCES kernels tools/cli/live tools/cli/profile tests/emulation tests/gpu_profiler
                     FOLDERS compare cpu cuda_bench cuda_profiler emulation gpu_profiler launchers live mpi ops profiler ptx ranks

@@ -30,11 +30,12 @@ set(rest_of_training SavedModel.GoesOn*)
 
 # These regular expressions match the scripts tests/tools/<name>_test.py of the rest.
 set(rest_of_scripts absent_libraries added_gpu affected answers build_scripts buying capture capture_.* cluster_names data_sets default_plan
-                    devices every_output fidelity fine_tuning_.* flags gpu_.* isolation launchers live_compare manual measured_runs newcomer one_answer own_runs own_times
+                    devices every_output fidelity fine_tuning_.* flags gpu_.* isolation.* launchers live_compare manual measured_runs newcomer one_answer own_runs own_times
                     pages_in_browser parts_report physics probe projects purchases pytorch_step readme_picture refitting resized_networks
                     resolved_keys safe_advice same_question serve serve_page toolchain transformers_.* typed_values users_terms vision)
 
 # Only scripts of the rest test the probes, the isolation and the server, so the first tier runs these of their cases too.
 set(quick_cases_probe Choice.test_probes_keep_the_layer_shapes_and_fit_the_gpus)
 set(quick_cases_isolation Files.test_the_output_does_not_replace_a_file_of_the_command)
+set(quick_cases_isolation_network Network.test_without_the_kernels_help_the_user_must_opt_in)
 set(quick_cases_serve GuardTest.test_only_its_own_page_may_ask GuardTest.test_a_problem_names_the_flag_that_caused_it)

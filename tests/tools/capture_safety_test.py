@@ -11,6 +11,7 @@ import subprocess
 import tempfile
 import threading
 import unittest
+from typing import Any
 
 from captures import PYTHON, InAFolder, environment, main, stepcast, tree_of
 
@@ -41,6 +42,7 @@ class WithOutputsElsewhere(InAFolder):
     def captured(self, *words: str, flags: str = "--topology h100", code: int = 0, **options: str) -> str:
         """Returns the output of a capture that has left the folder as it was."""
         before = tree_of(self.folder)
+        flags += " --weak-isolation" if options.get("STEPCAST_ISOLATION") == "library" else ""
         done = stepcast(self.folder, "capture", *flags.split(), "-o", self.scenario, "--", *words, **options)
         self.assertEqual(done.returncode, code, done.stderr)
         self.assertEqual(tree_of(self.folder), before)
@@ -155,6 +157,7 @@ class CapturedAgain(WithOutputsElsewhere):
             self.assertIn(f"('show', {words})", varied.stderr)
 
     def test_a_signal_ends_all_captures_of_a_search(self) -> None:
+        self.captured(self.scenario, flags="--topology h100 --allow-network")  # `tune` must repeat this flag.
         before = tree_of(self.outputs)
         os.mkfifo(self.folder / "waiting")  # A repeated capture hides the script's output, so the script opens this.
         self.addCleanup(os.close, fifo := os.open(self.folder / "waiting", os.O_RDONLY | os.O_NONBLOCK))
@@ -179,34 +182,70 @@ class CapturedAgain(WithOutputsElsewhere):
         self.assertEqual(done.stderr.count(".capture.gz: cannot write: No space left on device"), 2)
 
 
+class Hub(http.server.BaseHTTPRequestHandler):
+    """Serves every file of the repository a/b, through a redirect as the Hub does, and logs the requests."""
+    protocol_version = "HTTP/1.1"  # A connection stays open, so a later request could write through it.
+    requests: list[str] = []
+    CONFIG = b'{"model_type": "gpt2", "n_layer": 1, "n_embd": 64, "n_head": 1}'
+
+    def log_message(self, *words: object) -> None:
+        pass
+
+    def answer(self) -> None:
+        self.requests.append(f"{self.command} {self.path}")
+        self.rfile.read(int(self.headers.get("Content-Length", 0)))
+        body = b"[]" if "/api/" in self.path else self.CONFIG
+        headers = {"ETag": "b" * 40, "X-Repo-Commit": "a" * 40, "Content-Length": str(len(body))}
+        code = 200 if self.path == "/cdn" or "/api/" in self.path else 404
+        if self.path.endswith("/config.json"):
+            code, headers["X-Linked-Size"] = 302, str(len(body))
+            headers["Location"] = f"http://localhost:{self.connection.getsockname()[1]}/cdn"
+        if code == 404:
+            headers["X-Error-Code"] = "EntryNotFound"
+        self.send_response(code)
+        for header in headers.items():
+            self.send_header(*header)
+        self.end_headers()
+        self.wfile.write(b"" if self.command == "HEAD" else body)
+
+    do_GET = do_HEAD = do_POST = do_PUT = do_DELETE = answer
+
+
 class Downloads(WithOutputsElsewhere):
-    def test_a_file_of_the_hub_is_downloaded_once_and_not_into_the_users_cache(self) -> None:
-        downloads = []
-
-        class Hub(http.server.BaseHTTPRequestHandler):
-            def do_HEAD(self) -> None:
-                self.send_response(200)
-                for header in ("ETag", "b" * 40), ("X-Repo-Commit", "a" * 40), ("Content-Length", "6"):
-                    self.send_header(*header)
-                self.end_headers()
-
-            def log_message(self, *words: object) -> None:
-                pass
-
-            def do_GET(self) -> None:
-                downloads.append(self.path)
-                self.do_HEAD()
-                self.wfile.write(b"tokens")
-
+    def setUp(self) -> None:
+        super().setUp()
+        Hub.requests = []
         hub = self.enterContext(http.server.ThreadingHTTPServer(("127.0.0.1", 0), Hub))
         threading.Thread(target=hub.serve_forever, daemon=True).start()
         self.addCleanup(hub.shutdown)
-        program = "import huggingface_hub as hub; print(open(hub.hf_hub_download('a/b', 'vocab.txt')).read())"
-        for mechanism in "", "library":
-            self.assertIn("tokens\n", self.captured(
-                "python", "-c", program, code=3, HF_ENDPOINT=f"http://127.0.0.1:{hub.server_port}", HF_HUB_OFFLINE="0",
-                HF_HOME=str(self.folder / "hub"), XDG_CACHE_HOME=str(self.outputs), STEPCAST_ISOLATION=mechanism))
-        self.assertEqual([path for path in downloads if "vocab.txt" in path], ["/a/b/resolve/main/vocab.txt"])
+        self.variables: dict[str, Any] = {"HF_ENDPOINT": f"http://127.0.0.1:{hub.server_port}", "HF_HUB_OFFLINE": "0",
+                                          "HF_HOME": str(self.folder / "hub"), "XDG_CACHE_HOME": str(self.outputs)}
+
+    def test_a_file_is_downloaded_once_and_nothing_can_write_to_the_hub(self) -> None:
+        program = """import os, urllib.request, huggingface_hub as hub
+print(open(hub.hf_hub_download("a/b", "config.json")).read(), hub.get_paths_info("a/b", "config.json"))
+url = os.environ["HF_ENDPOINT"] + "/api/repos/delete"
+hub.delete_repo("a/b")
+for change in hub.get_session().post, hub.get_session().put, hub.get_session().delete, urllib.request.urlopen:
+    try:
+        change(url)
+    except OSError as error:
+        print("refused:", error)"""
+        for mechanism in "", "landlock", "library":
+            output = self.captured("python", "-c", program, code=3, STEPCAST_ISOLATION=mechanism, **self.variables)
+            self.assertRegex(output, r'"n_head": 1} \[\]\n(refused: .*--allow-network.*\n){3}refused: .*unreachable')
+        self.assertEqual(Hub.requests.count("GET /cdn"), 1)
+        self.assertEqual({request for request in Hub.requests if request.startswith(("P", "D")) or "delete" in request},
+                         {"POST /api/models/a/b/paths-info/main"})
+
+    def test_from_pretrained_downloads_unless_the_network_is_closed_altogether(self) -> None:
+        program = "import transformers; print(transformers.AutoConfig.from_pretrained('a/b').n_embd, 'wide')"
+        self.assertIn("64 wide", self.captured("python", "-c", program, code=3, **self.variables))
+        Hub.requests = []
+        program = "import huggingface_hub as hub; hub.model_info('a/b')"
+        self.assertIn("has blocked access to 127.0.0.1", self.captured(
+            "python", "-c", program, flags="--topology h100 --no-network", code=3, **self.variables))
+        self.assertEqual(Hub.requests, [])
 
 
 if __name__ == "__main__":

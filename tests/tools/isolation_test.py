@@ -25,7 +25,7 @@ NOBODY = 65534
 USERS = (0, NOBODY) if os.geteuid() == 0 else (os.geteuid(),)
 SEEDS = int(os.environ.get("STEPCAST_SEEDS", 2))
 PYTHON = "/usr/bin/python3"
-EXCUSES = ("the isolation is not available", "needs namespaces")
+EXCUSES = ("the isolation is not available",)
 
 
 def succeeds(*words: str, **options: Any) -> bool:
@@ -110,10 +110,12 @@ class Isolated(unittest.TestCase):
             subprocess.run(["chown", "-hR", f"{self.user}:{self.user}", self.home], check=True)
 
     def start(self, *words: Any, captured: bool = True, flags: tuple[str, ...] = (),
-              caller: tuple[str, ...] = ()) -> subprocess.Popen[str]:
+              caller: tuple[str, ...] = (), opts_in: bool = True) -> subprocess.Popen[str]:
         """Starts a command, with or without stepcast. `caller` is a command that runs its further arguments."""
         if self.user == NOBODY and not CAN_BE_NOBODY:
             self.skipTest("the user nobody cannot run programs here")
+        if opts_in and self.mechanism == "library":
+            flags += ("--weak-isolation",)
         capture = [PREFIX / "stepcast", "capture", "--topology", "h100", "-o", self.home / "results/run.json", *flags]
         variables = {"PATH": "/usr/bin:/bin", "HOME": self.home, "TMPDIR": self.temporary, "STEPCAST_HOME": PREFIX,
                      "STEPCAST_ISOLATION": self.mechanism}
@@ -277,7 +279,8 @@ print(ctypes.CDLL('./liba.so').answer() + shared['a'])"; /bin/pwd"""
                 self.assertIn(f"43\n{self.project}/built\n", self.output("sh", "-ec", script))
 
     def test_a_static_program_is_redirected_or_denied(self) -> None:
-        source = '#include <stdio.h>\nint main() { return fopen("last.pt", "w") ? 0 : (perror("last.pt"), 1); }'
+        source = ('#include <stdio.h>\n#include <unistd.h>\nint main() { truncate("last.pt", 0); '
+                  'return fopen("last.pt", "w") ? 0 : (perror("last.pt"), 1); }')
         subprocess.run(["cc", "-static", "-xc", "-", "-o", PREFIX / "static"], input=source, text=True, check=True)
         (PREFIX / "static").chmod(0o755)
         for setting in self.settings(MECHANISMS[:3]):
@@ -306,7 +309,8 @@ print(ctypes.CDLL('./liba.so').answer() + shared['a'])"; /bin/pwd"""
     @unittest.skipUnless(CAN_MOUNT, "it needs root and a mount namespace")
     def test_a_full_scratch_folder_is_named(self) -> None:
         script = f"""mount -t tmpfs -o size=1M small $TMPDIR
-            {PREFIX}/stepcast capture --topology h100 -o ~/results/run.json -- sh -c 'head -c 2M /dev/zero > last.pt'
+            {PREFIX}/stepcast capture --topology h100 -o ~/results/run.json --weak-isolation -- \
+                sh -c 'head -c 2M /dev/zero > last.pt'
             echo code $? $(ls -A $TMPDIR)."""
         for self.mechanism in MECHANISMS:
             self.make_project()
@@ -345,6 +349,9 @@ class Endpoints(ComparedWithARealRun):
         for name in "requests", "replies":  # A write to a FIFO advances its times, so only its mode is compared.
             self.assertEqual(after.pop(path := str(self.project / name))[0], before.pop(path)[0])
         self.assertEqual((after, processes_in(self.home), [*self.temporary.iterdir()]), (before, [], []))
+
+    def start(self, *words: Any, **options: Any) -> subprocess.Popen[str]:
+        return super().start(*words, flags=("--allow-network",), **options)
 
     def serve(self, path: str, kind: int) -> None:
         def answer() -> None:
@@ -582,17 +589,6 @@ class Processes(Isolated):
             python3 -c 'exit(9)' || echo $?; python3 -V; python3 -Ic 'import sys; print(sys.path[0])'"""
         isolated = self.output("sh", "-c", script).splitlines()[1:-1]
         self.assertEqual(isolated, self.start("sh", "-c", script, captured=False).communicate()[0].splitlines())
-
-    def test_no_network_closes_it(self) -> None:
-        with socket.create_server(("127.0.0.1", 0)) as server:
-            connect = f"import socket; print('error', socket.socket().connect_ex({server.getsockname()}) != 0)"
-            for setting in self.settings(MECHANISMS[:2]):
-                with setting:
-                    self.make_project()
-                    self.assertRegex(self.output(PYTHON, "-c", connect, "s3://bucket"),
-                                     r"(?s)names an s3:// address.*Remote storage is not protected.*error False")
-                    self.assertRegex(self.output(PYTHON, "-c", connect, flags=("--no-network",)),
-                                     r"The network is closed.\nerror True")
 
 
 if __name__ == "__main__":

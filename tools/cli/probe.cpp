@@ -89,7 +89,10 @@ CaptureContext context_of_capture(const Scenario& target) {
   if (recipe->max_steps != CaptureRecipe().max_steps)
     context.options.push_back("--steps=" + std::to_string(recipe->max_steps));
   if (recipe->force) context.options.emplace_back("--force");
-  if (recipe->command.closes_network) context.options.emplace_back("--no-network");
+  if (recipe->command.reach != Reach::kHub)
+    context.options.emplace_back(recipe->command.reach == Reach::kNothing ? "--no-network"
+                                                                          : "--allow-network");
+  if (recipe->command.accepts_weak_isolation) context.options.emplace_back("--weak-isolation");
   return context;
 }
 

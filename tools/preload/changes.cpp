@@ -179,9 +179,7 @@ int open_to_write(int folder, const char* path, int flags, mode_t mode) {
     if (place.is_folder() || place.type == S_IFREG) return open();
   }
   // Opening a pipe waits for its reader, so the lock is released first.
-  const int file = open();
-  const bool is_denied = file < 0 && errno == EACCES && is_users_endpoint(place);
-  return is_denied ? open_endpoint(place.real, flags) : file;
+  return is_users_endpoint(place) ? open_endpoint(place.real, flags) : open();
 }
 
 int unlink_at(int folder, const char* path, int flags) {

@@ -45,7 +45,7 @@ int call(long number, Arguments... arguments) {
   return static_cast<int>(syscall(number, arguments...));
 }
 
-/// A tag on the library's own system calls, which the seccomp filter in direct_calls.cpp lets
+/// A tag on the library's own system calls, which the seccomp filter of direct_calls.h lets
 /// through. own() stores the tag in the upper 32 bits of the first argument. That argument is a
 /// file descriptor, so the kernel ignores those bits.
 inline constexpr unsigned kOwnCall = 0x73746570;

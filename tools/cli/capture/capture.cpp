@@ -36,7 +36,8 @@ struct CaptureArguments : FormatArguments {
   std::int64_t gpus = 0, tokens_per_step = 0, samples_per_step = 0, measured_steps = 0;
   /// The number of GPUs whose batch the two counts above are, or 0 if it is that of `gpus`.
   std::int64_t gpus_of_batch = 0;
-  bool closes_network = false, states_steps = false;
+  bool closes_network = false, opens_network = false, accepts_weak_isolation = false;
+  bool states_steps = false;
 };
 
 /// Returns the JSON text of the scenario file for a capture. `measured` is the JSON value for the
@@ -112,7 +113,9 @@ CaptureRecipe recipe_of(CaptureArguments& arguments, const Library& library) {
       arguments.gpus_of_batch = earlier.recorded->origin.ranks;
     }
   }
-  recipe.command.closes_network |= arguments.closes_network;
+  if (arguments.closes_network) recipe.command.reach = Reach::kNothing;
+  if (arguments.opens_network) recipe.command.reach = Reach::kEverything;
+  recipe.command.accepts_weak_isolation |= arguments.accepts_weak_isolation;
   return recipe;
 }
 
@@ -252,8 +255,16 @@ void add_capture(Options& options, std::function<int()>& run) {
            "20)")
       .between(1, 10'000)
       .bare_means("20");
-  options.add("--no-network", arguments->closes_network,
-              "keep the script off the network, so that it cannot change remote storage");
+  const Option& opens = options.add(
+      "--allow-network", arguments->opens_network,
+      "let the script reach the network and this machine's servers and processes, where "
+      "it can change and delete data");
+  options
+      .add("--no-network", arguments->closes_network,
+           "also block downloads from the Hugging Face Hub")
+      .excludes(opens);
+  options.add("--weak-isolation", arguments->accepts_weak_isolation,
+              "run the script even if the kernel cannot protect your files or close the network");
   arguments->declare_format(options);
   options.introduce(
       "How long does a step of my script take, and does it fit?\n"

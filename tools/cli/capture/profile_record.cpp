@@ -77,7 +77,9 @@ JsonDocument time_operators(const RecordProfileArguments& arguments, const Scena
       isolated.run({.variables = variables_for_replay(recipe),
                     .words = {python, "-B", recorder_file("timing/__main__.py", library),
                               request_of(arguments, scenario, recipe.has_value(), result)},
-                    .closes_network = recipe && recipe->command.closes_network},
+                    // Without a recipe, no code of a script runs unless the user has asked for it.
+                    .accepts_weak_isolation = !recipe || recipe->command.accepts_weak_isolation ||
+                                              recipe->command.reach == Reach::kEverything},
                    "profile: your PyTorch runs the step's operators.");
   if (ending.code != 0)
     isolated.fail(ending,

@@ -53,12 +53,16 @@ std::optional<CaptureRecipe> read_recipe(const fs::path& file) {
   const JsonValue root = read_json_file(file).root();
   Problems problems;
   Fields fields(root, problems);
-  CaptureRecipe recipe{.command = {texts_of(root, "variables"), texts_of(root, "words"),
-                                   fields.text("folder"), fields.boolean("no_network", false)},
-                       .stand_ins = texts_of(root, "stand_ins"),
-                       .max_steps = fields.integer("most_steps"),
-                       .force = fields.boolean("force"),
-                       .python = fields.text("python")};
+  CaptureRecipe recipe{
+      .command = {texts_of(root, "variables"), texts_of(root, "words"), fields.text("folder"),
+                  fields.boolean("allow_network", false) ? Reach::kEverything
+                  : fields.boolean("no_network", false)  ? Reach::kNothing
+                                                         : Reach::kHub,
+                  fields.boolean("weak_isolation", false)},
+      .stand_ins = texts_of(root, "stand_ins"),
+      .max_steps = fields.integer("most_steps"),
+      .force = fields.boolean("force"),
+      .python = fields.text("python")};
   if (root.member("inputs")) recipe.inputs.emplace();
   for (const std::string& line : texts_of(root, "inputs"))
     (*recipe.inputs)[line.substr(line.find(' ') + 1)] = line.substr(0, line.find(' '));
@@ -100,7 +104,9 @@ std::string recipe_json(const CaptureRecipe& recipe) {
   json.member("folder", recipe.command.folder);
   write_list(json, "variables", recipe.command.variables);
   write_list(json, "words", recipe.command.words);
-  json.member("no_network", recipe.command.closes_network);
+  json.member("no_network", recipe.command.reach == Reach::kNothing);
+  json.member("allow_network", recipe.command.reach == Reach::kEverything);
+  json.member("weak_isolation", recipe.command.accepts_weak_isolation);
   write_list(json, "stand_ins", recipe.stand_ins);
   json.member("most_steps", recipe.max_steps);
   json.member("force", recipe.force);

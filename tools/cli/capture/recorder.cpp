@@ -2,7 +2,6 @@
 
 #include <unistd.h>
 
-#include <cstdio>
 #include <filesystem>
 
 #include "sim/apps/choose/advice/script_patch.h"
@@ -59,6 +58,7 @@ std::string settings_of(const Run& run, const IsolatedRun& isolated) {
   json.member("null_driver", program_part("libstepcast_null_driver.so").string());
   write_list(json, "stand_ins", run.recipe.stand_ins);
   json.member("max_steps", run.recipe.max_steps);
+  json.member("reads_hub", run.recipe.command.reach == Reach::kHub);
   json.member("force", run.recipe.force);
   json.member("measured_steps", run.measured_steps);
   json.member("record", run.record);
@@ -74,12 +74,6 @@ Recording run_recorder(const Run& run, const std::string& introduction, const Li
   UserCommand command = run.recipe.command;
   command.variables.push_back(preload::kRecorderVariable + ("=" + recorder.string()));
   command.variables.push_back(preload::kSettingsVariable + ("=" + settings_of(run, isolated)));
-  if (const std::string scheme = remote_storage_in(run.recipe.command);
-      !scheme.empty() && !command.closes_network)
-    std::fprintf(stderr,
-                 "capture: warning: the command names an %s address, where the script can write "
-                 "and delete for real; --no-network prevents that\n",
-                 scheme.c_str());
   const auto start = std::chrono::system_clock::now();
   const Ending ending = isolated.run(command, introduction);
   const InputGuard not_inputs;

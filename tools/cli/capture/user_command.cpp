@@ -182,13 +182,4 @@ std::string shown_command(const UserCommand& command) {
   return text;
 }
 
-std::string remote_storage_in(const UserCommand& command) {
-  for (const char* const scheme : {"s3://", "s3a://", "gs://", "gcs://", "az://", "abfs://",
-                                   "abfss://", "oss://", "r2://", "hdfs://", "hf://"})
-    for (const auto* list : {&command.variables, &command.words})
-      for (const std::string& word : *list)
-        if (word.find(scheme) != std::string::npos) return scheme;
-  return "";
-}
-
 }  // namespace stepcast::cli

@@ -18,8 +18,4 @@ UserCommand user_command(const std::vector<std::string>& words);
 /// unless the argument is known to be harmless.
 std::string shown_command(const UserCommand& command);
 
-/// Returns the URL scheme of a remote storage location that the command mentions, such as "s3://",
-/// or "" if there is none.
-std::string remote_storage_in(const UserCommand& command);
-
 }  // namespace stepcast::cli

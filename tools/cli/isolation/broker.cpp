@@ -25,8 +25,8 @@ Descriptor open_fifo_or_socket(const std::string& path, int flags) {
 
 }  // namespace
 
-Broker::Broker(const std::filesystem::path& folder)
-    : socket_(socket(AF_UNIX, SOCK_DGRAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0)) {
+Broker::Broker(const std::filesystem::path& folder, Guard& guard)
+    : guard_(guard), socket_(socket(AF_UNIX, SOCK_DGRAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0)) {
   // The folder's path may be too long for an address, unlike a link to it.
   const Descriptor held(open(folder.c_str(), O_PATH | O_CLOEXEC));
   const sockaddr_un address =
@@ -39,13 +39,16 @@ void Broker::answer() {
   for (preload::BrokerMessage message; preload::receive_message(socket_.number(), message);)
     if (message.descriptor >= 0)
       pending_.push_back({message.path.text(), message.number, Descriptor(message.descriptor)});
-  std::erase_if(pending_, try_to_answer);
+  std::erase_if(pending_, [&](const Request& request) { return try_to_answer(request); });
 }
 
 bool Broker::try_to_answer(const Request& request) {
   // Drop the request of a process that no longer waits, or the reader would see an end of file.
   if (pollfd peer{request.replies.number(), POLLIN, 0}; poll(&peer, 1, 0) > 0) return true;
-  const Descriptor opened = open_fifo_or_socket(request.path, request.flags);
+  const Descriptor opened =
+      guard_.is_active() && (request.flags & O_PATH) == 0
+          ? Descriptor(preload::failure(guard_.block("the FIFO " + request.path, EPERM)))
+          : open_fifo_or_socket(request.path, request.flags);
   preload::BrokerMessage reply{.number = opened.is_open() ? 0 : errno,
                                .descriptor = opened.number()};
   if (std::error_code failed; reply.number == ENXIO && (request.flags & O_NONBLOCK) == 0 &&

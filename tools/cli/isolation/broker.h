@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "sim/base/file_pieces.h"
+#include "tools/cli/isolation/guard.h"
 
 namespace stepcast::cli {
 
@@ -15,8 +16,9 @@ namespace stepcast::cli {
 class Broker {
  public:
   /// Listens on a socket in the scratch folder `folder`. If that fails, the library's requests fail
-  /// too, and it starts the fallback.
-  explicit Broker(const std::filesystem::path& folder);
+  /// too, and it starts the fallback. If `guard` is active, no FIFO is opened for writing. It must
+  /// outlive the broker.
+  Broker(const std::filesystem::path& folder, Guard& guard);
 
   /// Returns a descriptor that becomes readable when a request arrives, or -1.
   int listener() const { return socket_.number(); }
@@ -33,8 +35,9 @@ class Broker {
   };
 
   /// Returns false if `request` must wait for a reader.
-  static bool try_to_answer(const Request& request);
+  bool try_to_answer(const Request& request);
 
+  Guard& guard_;
   Descriptor socket_;
   std::vector<Request> pending_;
 };

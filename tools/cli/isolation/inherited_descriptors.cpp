@@ -84,11 +84,13 @@ Descriptor replacement_of_file(const InheritedDescriptor& inherited,
   return file.is_open() ? std::move(file) : nameless_copy(inherited, scratch);
 }
 
+Descriptor null_device() {
+  return Descriptor(checked(open("/dev/null", O_RDWR | O_CLOEXEC), "/dev/null"));
+}
+
 Descriptor replacement_of_folder(const InheritedDescriptor& inherited) {
   Descriptor folder = open_isolated(inherited.path, inherited.flags);
-  return folder.is_open()
-             ? std::move(folder)
-             : Descriptor(checked(open("/dev/null", O_RDONLY | O_CLOEXEC), "/dev/null"));
+  return folder.is_open() ? std::move(folder) : null_device();
 }
 
 /// Returns a copy of a pipe whose writers have finished, without consuming the original's data.
@@ -107,8 +109,10 @@ Descriptor replacement_of_pipe(const InheritedDescriptor& inherited) {
 
 /// Returns the descriptor that takes the place of `inherited`, or a closed one if it can stay.
 Descriptor replacement_of(const InheritedDescriptor& inherited,
-                          const std::filesystem::path& scratch) {
+                          const std::filesystem::path& scratch, bool closes_peers) {
   const mode_t mode = inherited.facts.st_mode;
+  if (closes_peers && (S_ISSOCK(mode) || S_ISFIFO(mode)) && can_write(inherited))
+    return null_device();
   if (S_ISFIFO(mode)) return replacement_of_pipe(inherited);
   if (S_ISDIR(mode)) return replacement_of_folder(inherited);
   const bool is_of_kernel =
@@ -146,7 +150,7 @@ std::vector<InheritedDescriptor> inherited_descriptors() {
 }
 
 void isolate_descriptors(const std::vector<InheritedDescriptor>& descriptors,
-                         const std::filesystem::path& scratch) {
+                         const std::filesystem::path& scratch, bool closes_peers) {
   std::vector<InheritedDescriptor> replaced;
   for (const InheritedDescriptor& inherited : descriptors) {
     const auto twin = std::ranges::find_if(replaced, [&](const InheritedDescriptor& other) {
@@ -155,7 +159,7 @@ void isolate_descriptors(const std::vector<InheritedDescriptor>& descriptors,
     const Descriptor replacement =
         twin != replaced.end()
             ? Descriptor(checked(dup(twin->number), "cannot duplicate a descriptor"))
-            : replacement_of(inherited, scratch);
+            : replacement_of(inherited, scratch, closes_peers);
     if (!replacement.is_open()) continue;
     checked(dup2(replacement.number(), inherited.number), "cannot replace a descriptor");
     replaced.push_back(inherited);

@@ -28,10 +28,11 @@ std::vector<InheritedDescriptor> inherited_descriptors();
 ///   possible, a file is replaced with a nameless copy in the folder `scratch`.
 /// - A pipe whose writers have finished is replaced with a copy, so that the next run of the
 ///   command can read it too.
+/// - With `closes_peers`, a socket or a writable pipe is replaced with /dev/null.
 /// - Other pipes, sockets and devices stay as they are.
 ///
 /// Throws std::system_error, in which case the command must not start.
 void isolate_descriptors(const std::vector<InheritedDescriptor>& descriptors,
-                         const std::filesystem::path& scratch);
+                         const std::filesystem::path& scratch, bool closes_peers);
 
 }  // namespace stepcast::cli

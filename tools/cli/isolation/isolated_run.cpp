@@ -14,6 +14,7 @@
 
 #include "sim/base/plain_text.h"
 #include "tools/cli/common/abort.h"
+#include "tools/cli/isolation/direct_calls.h"
 #include "tools/cli/isolation/inherited_descriptors.h"
 #include "tools/cli/isolation/mechanism.h"
 #include "tools/cli/isolation/namespaces.h"
@@ -38,12 +39,14 @@ Mechanism g_first_mechanism = Mechanism::kOverlay;
 /// Prints `introduction`, followed by a description of what the sandbox protects from the user's
 /// script. The description is omitted if the previous call had the same one. `obstacle` names the
 /// mount that has ruled out overlays, if any.
-void announce(const std::string& introduction, Mechanism mechanism, bool closes_network,
+void announce(const std::string& introduction, Mechanism mechanism, Reach reach,
               const std::string& obstacle) {
   static std::string announced;
   const std::string protection =
       " " + protection_text(mechanism) +
-      (closes_network ? " The network is closed." : " Remote storage is not protected.") +
+      (reach == Reach::kEverything ? " The network is open, so it can change remote data."
+       : reach == Reach::kHub      ? " The network is closed, except for downloads from the Hub."
+                                   : " The network is closed.") +
       (obstacle.empty() ? "" : "\nisolation: overlays are not used, because " + obstacle);
   const bool is_news = std::exchange(announced, protection) != protection;
   if (introduction.empty() && !is_news) return;
@@ -64,6 +67,28 @@ std::vector<std::string> paths_in(const std::filesystem::path& list) {
   std::ifstream file(list);
   for (std::string path; std::getline(file, path, '\0');) paths.insert(path);
   return {paths.begin(), paths.end()};
+}
+
+/// Returns the first peers that the guard has blocked as a phrase, or "" if there are none.
+std::string blocked_peers(const Scratch& scratch) {
+  constexpr std::size_t kMaxNamed = 3;
+  const std::vector<std::string> peers = paths_in(scratch.folder() / kBlockedFile);
+  std::string text;
+  for (std::size_t i = 0; i < std::min(peers.size(), kMaxNamed); ++i)
+    text += (i > 0 ? ", " : "") + peers[i];
+  return text + (peers.size() > kMaxNamed ? " and others" : "");
+}
+
+/// Returns what `command` will reach on this machine. Throws Error(kUnsupported) if that is more
+/// than the user has allowed.
+Reach enforceable_reach(const UserCommand& command) {
+  if (command.reach == Reach::kEverything || can_suspend_calls()) return command.reach;
+  if (command.reach == Reach::kHub && command.accepts_weak_isolation) return Reach::kEverything;
+  throw Error(ErrorKind::kUnsupported,
+              "the script could change or delete remote data, because closing the network needs "
+              "Linux 5.7 with seccomp notifications, which this machine does not offer. Capture on "
+              "another machine, or accept the risk with `stepcast capture --weak-isolation`" +
+                  std::string(command.reach == Reach::kNothing ? " in place of --no-network" : ""));
 }
 
 /// Reads the bytes that are available from `file`. Returns "" at the end of the file.
@@ -104,7 +129,7 @@ std::string own_preloads(const UserCommand& command) {
 /// One attempt to run a command under a given isolation mechanism.
 class Attempt {
  public:
-  Attempt(const UserCommand& command, Mechanism mechanism, const Scratch& scratch,
+  Attempt(const UserCommand& command, Mechanism mechanism, Reach reach, const Scratch& scratch,
           const std::string& shared_folder)
       : scratch_(scratch),
         has_overlays_(mechanism == Mechanism::kOverlay),
@@ -125,8 +150,8 @@ class Attempt {
       try {
         if (!command.folder.empty()) std::filesystem::current_path(command.folder);
         const std::vector<InheritedDescriptor> inherited = inherited_descriptors();
-        enter(mechanism, scratch, command.closes_network);
-        isolate_descriptors(inherited, scratch.folder());
+        enter(mechanism, scratch);
+        isolate_descriptors(inherited, scratch.folder(), reach != Reach::kEverything);
       } catch (const MountInTheWay& error) {
         report_failure(setup.writer, kMountMark + std::string(error.what()));
       } catch (const std::exception& error) {
@@ -134,7 +159,7 @@ class Attempt {
       }
       become(command, variables);
     };
-    processes_.emplace(start, variables, scratch.folder());
+    processes_.emplace(start, variables, scratch.folder(), reach);
     setup.writer.close();
     output_.writer.close();
     setup_failure_ = read_some(setup.reader);
@@ -213,17 +238,19 @@ Ending IsolatedRun::run(const UserCommand& command, const std::string& introduct
     throw Error(ErrorKind::kIo,
                 command.folder + ": the command's folder is gone; capture it again");
   std::optional<Mechanism> requested = requested_mechanism();
+  const Reach reach = enforceable_reach(command);
   std::string obstacle;
   for (Mechanism mechanism = requested.value_or(g_first_mechanism);;
        mechanism = static_cast<Mechanism>(static_cast<int>(mechanism) + 1)) {
-    if (command.closes_network && mechanism >= Mechanism::kLandlock)
-      throw Error(
-          ErrorKind::kUnsupported,
-          requested ? "--no-network needs namespaces; unset STEPCAST_ISOLATION, or set it to "
-                      "overlay or read-only"
-                    : "--no-network needs namespaces, which cannot be used here; close the network "
-                      "from outside, such as with `docker run --network none`");
-    Attempt attempt(command, mechanism, scratch_, shared_folder());
+    if (mechanism == Mechanism::kLibrary && !command.accepts_weak_isolation)
+      throw Error(ErrorKind::kUnsupported,
+                  "a program that bypasses the C library could change your files, because " +
+                      std::string(requested == mechanism
+                                      ? "STEPCAST_ISOLATION = library denies no write. Unset it"
+                                      : "this machine offers neither namespaces nor Landlock. "
+                                        "Capture on another machine") +
+                      ", or accept the risk with `stepcast capture --weak-isolation`");
+    Attempt attempt(command, mechanism, reach, scratch_, shared_folder());
     if (attempt.setup_failure().starts_with(kMountMark)) {
       obstacle = attempt.setup_failure().substr(1);
       requested.reset();
@@ -235,7 +262,7 @@ Ending IsolatedRun::run(const UserCommand& command, const std::string& introduct
                   "the isolation is not available: " + attempt.setup_failure() +
                       (requested ? "; unset STEPCAST_ISOLATION to use another" : ""));
     }
-    announce(introduction, mechanism, command.closes_network, obstacle);
+    announce(introduction, mechanism, reach, obstacle);
     Ending ending = attempt.finish();
     abort_if_interrupted();
     if (attempt.is_disk_full()) abort_for_full_disk();
@@ -250,6 +277,15 @@ Ending IsolatedRun::run(const UserCommand& command, const std::string& introduct
       continue;
     }
     if (ending.outcome.empty()) print_output(std::exchange(ending.withheld_output, ""));
+    if (const std::string peers = blocked_peers(scratch_); !peers.empty()) {
+      ending.advice = "\nThe isolation has blocked access to " + peers +
+                      ". If the script needs that, use `stepcast capture --allow-network`, under "
+                      "which it can change and delete data there";
+      if (std::filesystem::exists(scratch_.folder() / kStalledFile))
+        fail(ending, ErrorKind::kInput, "the command only waits and retries, so it was stopped");
+      if (!command.is_quiet)
+        std::fprintf(stderr, "isolation: blocked access to %s\n", peers.c_str());
+    }
     if (ending.outcome.empty() && (ending.code == kNotExecutable || ending.code == kNotFound))
       throw Error(ErrorKind::kIo, "cannot start " + command.words.front() +
                                       " or a program that it calls; activate the environment in "
@@ -257,7 +293,7 @@ Ending IsolatedRun::run(const UserCommand& command, const std::string& introduct
     ending.has_run_out_of_space = attempt.has_reported(ENOSPC) || attempt.has_reported(EDQUOT);
     if (mechanism != Mechanism::kLibrary &&
         (attempt.has_reported(EROFS) || attempt.has_reported(EACCES)))
-      ending.advice =
+      ending.advice +=
           "\nThe kernel denies a write that cannot be redirected, such as one of a static program. "
           "If that is the error above, run that program beforehand, and remove it from the command "
           "(tools/manual/isolation.md)";

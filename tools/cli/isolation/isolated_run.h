@@ -1,4 +1,4 @@
-// Runs a user's command in isolation, so that its file writes are discarded
+// Runs a user's command in isolation, so that it changes no file and reaches no server
 // (tools/manual/isolation.md).
 #pragma once
 
@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "sim/base/error.h"
+#include "tools/cli/isolation/guard.h"
 #include "tools/cli/isolation/interrupts.h"
 #include "tools/cli/isolation/scratch.h"
 
@@ -16,7 +17,9 @@ struct UserCommand {
   std::vector<std::string> variables = {};
   std::vector<std::string> words = {};
   std::string folder = {};  ///< the working directory; empty: the current one
-  bool closes_network = false;
+  Reach reach = Reach::kHub;
+  /// Whether the command may run where the kernel cannot protect the files or close the network.
+  bool accepts_weak_isolation = false;
   /// If set, the command's output is not relayed while it runs. Its last 64 KiB are printed only if
   /// the command ends without an outcome line, or if IsolatedRun::fail() is called.
   bool is_quiet = false;
@@ -52,8 +55,9 @@ class IsolatedRun {
   /// followed by the command's output. If `introduction` is empty, a line is printed only if the
   /// description differs from that of the previous run.
   ///
-  /// Throws Error(kIo) if the command cannot be started, Error(kUnsupported) if the requested
-  /// isolation is not available, and Abort after an interrupt or if the scratch folder is full.
+  /// Throws Error(kIo) if the command cannot be started, Error(kUnsupported) if the kernel
+  /// cannot enforce the isolation, Error(kInput) if the command only waits for a blocked peer, and
+  /// Abort after an interrupt or if the scratch folder is full.
   Ending run(const UserCommand& command, const std::string& introduction);
 
   /// Returns the absolute paths of the files that the command has read, sorted.

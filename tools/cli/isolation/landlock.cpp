@@ -14,6 +14,9 @@
 namespace stepcast::cli {
 namespace {
 
+/// The ABI version (Linux 6.2) that can deny truncation.
+constexpr int kLandlockWithTruncation = 3;
+
 /// The values of LANDLOCK_ACCESS_FS_REFER and LANDLOCK_ACCESS_FS_TRUNCATE. They are defined here
 /// because Debian 12's headers lack LANDLOCK_ACCESS_FS_TRUNCATE.
 constexpr std::uint64_t kMove = 1U << 13, kTruncate = 1U << 14;

@@ -6,10 +6,9 @@
 
 namespace stepcast::cli {
 
-/// The Landlock ABI versions that add two features. Version 2 (Linux 5.19) can allow moving files
-/// between folders, which earlier versions always deny. Version 3 (Linux 6.2) can deny truncation,
-/// which earlier versions always allow.
-inline constexpr int kLandlockWithMoves = 2, kLandlockWithTruncation = 3;
+/// The Landlock ABI version (Linux 5.19) that can allow moving files between folders, which earlier
+/// versions always deny.
+inline constexpr int kLandlockWithMoves = 2;
 
 /// Returns the kernel's version of Landlock, or 0 if it has none.
 int landlock_version();

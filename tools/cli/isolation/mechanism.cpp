@@ -64,20 +64,15 @@ std::optional<Mechanism> requested_mechanism() {
 }
 
 std::string protection_text(Mechanism mechanism) {
-  const std::string name =
-      "Its writes are discarded (isolation: " + std::string(kNames[static_cast<int>(mechanism)]) +
-      ")";
-  if (mechanism == Mechanism::kLibrary)
-    return name +
-           ", but this protection is weaker: the kernel does not enforce it, so a program that "
-           "bypasses the C library can change your files.";
-  const bool allows_truncation =
-      mechanism == Mechanism::kLandlock && landlock_version() < kLandlockWithTruncation;
-  return name + ", and the kernel protects your files" +
-         (allows_truncation ? ", except from truncation without the C library." : ".");
+  return "Its writes are discarded (isolation: " +
+         std::string(kNames[static_cast<int>(mechanism)]) +
+         (mechanism == Mechanism::kLibrary
+              ? "), but this protection is weaker: the kernel does not enforce it, so a program "
+                "that bypasses the C library can change your files."
+              : "), and the kernel protects your files.");
 }
 
-void enter(Mechanism mechanism, const Scratch& scratch, bool closes_network) {
+void enter(Mechanism mechanism, const Scratch& scratch) {
   // Forbid new privileges: sudo would run a program without the preloaded library. Landlock also
   // requires this setting.
   checked(prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0), "cannot give up privileges");
@@ -88,7 +83,6 @@ void enter(Mechanism mechanism, const Scratch& scratch, bool closes_network) {
   std::vector<std::filesystem::path> writable;
   if (has_mounts(mechanism))
     writable = enter_read_only_mounts(scratch, mechanism == Mechanism::kOverlay, has_landlock);
-  if (closes_network) close_network();
   writable.insert(writable.end(), {scratch.folder(), scratch.cache(), "/dev", "/proc"});
   if (has_landlock) allow_writes_only_in(writable);
 }

@@ -27,7 +27,7 @@ std::string protection_text(Mechanism mechanism);
 /// Applies the kernel-enforced restrictions of `mechanism` (mounts, Landlock) to the calling
 /// process, which must be single-threaded. Throws std::system_error if the kernel does not allow
 /// them, or MountInTheWay (namespaces.h). In both cases the process must exit.
-void enter(Mechanism mechanism, const Scratch& scratch, bool closes_network);
+void enter(Mechanism mechanism, const Scratch& scratch);
 
 /// Creates the files that the preloaded library needs in `scratch`, and returns the environment
 /// variables (NAME=VALUE) that load and configure the library. `other_preloads` is the command's

@@ -10,48 +10,15 @@
 #include <chrono>
 #include <csignal>
 #include <filesystem>
-#include <fstream>
-#include <map>
-#include <sstream>
 #include <vector>
 
 #include "tools/cli/isolation/broker.h"
+#include "tools/cli/isolation/descendants.h"
 #include "tools/cli/isolation/direct_calls.h"
 #include "tools/cli/isolation/system_call.h"
 
 namespace stepcast::cli {
 namespace {
-
-struct Process {
-  pid_t id = 0, session = 0;
-  std::string name;
-};
-
-std::vector<Process> descendants() {
-  std::multimap<pid_t, Process> by_parent;
-  std::error_code ignored;
-  for (const auto& entry : std::filesystem::directory_iterator("/proc", ignored)) {
-    // The line has the form "ID (NAME) STATE PARENT GROUP SESSION ...". NAME may contain any
-    // character, so search for the last ')'.
-    std::string line;
-    std::getline(std::ifstream(entry.path() / "stat"), line, '\0');
-    const std::size_t begin = line.find('('), end = line.rfind(')');
-    Process process{.id = std::atoi(entry.path().filename().c_str()), .session = 0, .name = {}};
-    if (process.id <= 0 || end == std::string::npos) continue;
-    process.name = line.substr(begin + 1, end - begin - 1);
-    char state = 0;
-    pid_t parent = 0, group = 0;
-    if (std::istringstream(line.substr(end + 1)) >> state >> parent >> group >> process.session)
-      by_parent.emplace(parent, process);
-  }
-  std::vector<Process> found;
-  for (std::size_t next = 0; next <= found.size(); ++next) {
-    const pid_t parent = next == 0 ? getpid() : found[next - 1].id;
-    for (auto child = by_parent.extract(parent); child; child = by_parent.extract(parent))
-      found.push_back(child.mapped());
-  }
-  return found;
-}
 
 int exit_code_of(int status) {
   return WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
@@ -61,9 +28,9 @@ class Supervisor {
  public:
   explicit Supervisor(pid_t first) : first_(first) {}
 
-  /// Waits until the command has ended or the pipe `lifeline` becomes readable. That happens when
-  /// the parent process asks the supervisor to stop, or dies.
-  void watch(int lifeline, const DirectCalls& calls, Broker& broker) {
+  /// Waits until the command has ended or stalled, or the pipe `lifeline` becomes readable. That
+  /// happens when the parent process asks the supervisor to stop, or dies.
+  void watch(int lifeline, const DirectCalls& calls, Broker& broker, const Guard& guard) {
     constexpr int kMillisecondsBetweenChecks = 20, kMillisecondsBetweenSearches = 200;
     // A shell script may start training in the background and exit, so keep waiting for processes
     // in its session and for Python processes.
@@ -72,7 +39,7 @@ class Supervisor {
     };
     pollfd waited[] = {
         {lifeline, POLLIN, 0}, {calls.listener(), POLLIN, 0}, {broker.listener(), POLLIN, 0}};
-    while (true) {
+    while (!guard.has_stalled()) {
       poll(waited, std::size(waited),
            code_ ? kMillisecondsBetweenSearches : kMillisecondsBetweenChecks);
       if (waited[0].revents != 0) return;
@@ -120,12 +87,13 @@ class Supervisor {
 
 [[noreturn]] void supervise(int lifeline, const std::function<void()>& start,
                             const std::vector<std::string>& library_variables,
-                            const std::filesystem::path& scratch) noexcept {
+                            const std::filesystem::path& scratch, Reach reach) noexcept {
   setsid();
   prctl(PR_SET_CHILD_SUBREAPER, 1);
   prctl(PR_SET_NAME, "supervisor");  // Rename the process so that it survives `pkill -9 stepcast`.
-  DirectCalls calls(library_variables);
-  Broker broker(scratch);
+  Guard guard(reach, scratch);
+  DirectCalls calls(library_variables, guard);
+  Broker broker(scratch, guard);
   const pid_t first = calls.start_child([&] {
     setsid();
     start();
@@ -138,7 +106,7 @@ class Supervisor {
         number != lifeline && entry.is_fifo())
       close(number);
   Supervisor supervisor(first);
-  supervisor.watch(lifeline, calls, broker);
+  supervisor.watch(lifeline, calls, broker, guard);
   _exit(supervisor.kill_all());
 }
 
@@ -153,14 +121,14 @@ Pipe::Pipe() {
 
 ProcessTree::ProcessTree(const std::function<void()>& start,
                          const std::vector<std::string>& library_variables,
-                         const std::filesystem::path& scratch) {
+                         const std::filesystem::path& scratch, Reach reach) {
   Pipe lifeline;
   // Reset SIGCHLD, because waitpid() returns no exit status while the signal is ignored.
   std::signal(SIGCHLD, SIG_DFL);
   supervisor_ = checked(fork(), "cannot start a process");
   if (supervisor_ == 0) {
     lifeline.writer.close();
-    supervise(lifeline.reader.number(), start, library_variables, scratch);
+    supervise(lifeline.reader.number(), start, library_variables, scratch, reach);
   }
   lifeline_ = std::move(lifeline.writer);
 }

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "sim/base/file_pieces.h"
+#include "tools/cli/isolation/guard.h"
 
 namespace stepcast::cli {
 
@@ -21,9 +22,10 @@ class ProcessTree {
  public:
   /// Runs `start`, which must not return, in a new process and session. `library_variables` are
   /// the environment variables that configure stepcast's LD_PRELOAD library (prepare_library()).
-  /// The supervisor also runs a Broker in the folder `scratch`. Throws std::system_error.
+  /// The supervisor also runs a Broker in the folder `scratch`, and a Guard for `reach`. Throws
+  /// std::system_error.
   ProcessTree(const std::function<void()>& start, const std::vector<std::string>& library_variables,
-              const std::filesystem::path& scratch);
+              const std::filesystem::path& scratch, Reach reach);
   ~ProcessTree() { stop(); }
   ProcessTree(const ProcessTree&) = delete;
 

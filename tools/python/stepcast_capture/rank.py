@@ -10,7 +10,8 @@ import random
 import sys
 from typing import Any, NoReturn
 
-from stepcast_capture import bypasses, caches, errors, fast_imports, launchers, native, releases, stand_in, trackers
+from stepcast_capture import (bypasses, caches, errors, fast_imports, hub, launchers, native, releases, stand_in,
+                              trackers)
 from stepcast_capture.command import program_of
 from stepcast_capture.patching import Call, after_import, replaces
 from stepcast_capture.settings import Settings, fail, say
@@ -85,6 +86,8 @@ class Rank:
         random.seed(0)
         self._report_errors_of_children()
         trackers.turn_off(settings.folder)
+        if settings.reads_hub:
+            hub.allow_downloads()
         bypasses.install(settings.folder)
         # Use an empty cache, so that Inductor generates its kernels again and the recorder can intercept them.
         os.environ["TORCHINDUCTOR_CACHE_DIR"] = f"{settings.folder}/torchinductor"

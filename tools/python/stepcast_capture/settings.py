@@ -41,6 +41,7 @@ class Settings:
     # True if the device file specifies a compute capability other than the default of its GPU generation. The
     # capability is then written to the header of the capture record.
     has_own_capability: bool = False
+    reads_hub: bool = False  # whether the network is closed except for downloads from the Hugging Face Hub
     port: int = 29500
     standard_input: str = ""  # for `python -`, the file in which the program from stdin has been saved
     main_folder: str = ""  # the `folder` of rank 0, in a process that has another one

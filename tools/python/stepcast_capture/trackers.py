@@ -1,5 +1,5 @@
-"""Stops the captured script from logging to experiment trackers and from writing to the Hugging Face Hub. The capture's
-sandbox does not prevent this, because it isolates only file access."""
+"""Turns off experiment trackers and changes to the Hugging Face Hub, so that a script which uses them runs with the
+network closed, and logs nothing with it open."""
 from __future__ import annotations
 
 import inspect
