@@ -24,6 +24,20 @@ namespace {
   throw Error(kind, {Problem{.file = path, .message = std::move(message)}});
 }
 
+std::string read_to_end(ByteStream stream, std::size_t max_bytes) {
+  std::string bytes;
+  for (std::string_view piece; !(piece = stream.peek(kPieceOfStream)).empty();
+       stream.consume(piece.size())) {
+    if (piece.size() > max_bytes - bytes.size())
+      stream.fail("the file is larger than the " + std::to_string(max_bytes) +
+                  " bytes allowed here");
+    bytes += piece;
+  }
+  return bytes;
+}
+
+}  // namespace
+
 std::string gzipped(std::string_view text) {
   z_stream stream{};
   // 15 + 16: the largest window, with a gzip header; zlib leaves its time stamp zero.
@@ -48,20 +62,6 @@ std::string gzipped(std::string_view text) {
   STEPCAST_CHECK(status == Z_STREAM_END, "zlib stopped before the end of the text");
   return result;
 }
-
-std::string read_to_end(ByteStream stream, std::size_t max_bytes) {
-  std::string bytes;
-  for (std::string_view piece; !(piece = stream.peek(kPieceOfStream)).empty();
-       stream.consume(piece.size())) {
-    if (piece.size() > max_bytes - bytes.size())
-      stream.fail("the file is larger than the " + std::to_string(max_bytes) +
-                  " bytes allowed here");
-    bytes += piece;
-  }
-  return bytes;
-}
-
-}  // namespace
 
 std::string read_file_bytes(const std::string& path, std::size_t max_bytes) {
   return read_to_end(stored_bytes(path), max_bytes);

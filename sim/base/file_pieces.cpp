@@ -7,9 +7,11 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <atomic>
 #include <cerrno>
 #include <climits>
 #include <csignal>
+#include <cstdio>
 #include <filesystem>
 #include <map>
 #include <mutex>
@@ -55,44 +57,47 @@ bool copy_permissions(const Descriptor& file, const std::string& target) {
   return ::fchmod(file.number(), old.st_mode & 0777) == 0;
 }
 
-/// Copies `file` into the existing file `target`. The space is reserved first, so that a full disk
-/// leaves `target` as it is. Returns false on failure, with errno set.
+/// Reserves the space for copy_in_place(), so that a full disk leaves `target` as it is. Returns
+/// false on failure, with errno set.
+bool reserve_in_place(const Descriptor& file, const std::string& target) {
+  const Descriptor old(::open(target.c_str(), O_WRONLY | O_CLOEXEC));
+  const off_t size = ::lseek(file.number(), 0, SEEK_END);
+  return old.is_open() &&
+         (size == 0 || ::fallocate(old.number(), FALLOC_FL_KEEP_SIZE, 0, size) == 0 ||
+          errno == EOPNOTSUPP);
+}
+
+/// Copies `file` into the existing file `target`. Returns false on failure, with errno set.
 bool copy_in_place(const Descriptor& file, const std::string& target) {
   Descriptor old(::open(target.c_str(), O_WRONLY | O_CLOEXEC));
   if (!old.is_open()) return false;
   const off_t size = ::lseek(file.number(), 0, SEEK_END);
-  if (size > 0 && ::fallocate(old.number(), FALLOC_FL_KEEP_SIZE, 0, size) != 0 &&
-      errno != EOPNOTSUPP)
-    return false;
   for (off_t done = 0; done < size;)
     if (::sendfile(old.number(), file.number(), &done, static_cast<std::size_t>(size - done)) <= 0)
       return false;
   return ::ftruncate(old.number(), size) == 0 && ::fsync(old.number()) == 0 && old.close();
 }
 
-/// Syncs the folder that contains `path`, which makes a rename durable. A failure is ignored,
-/// because the rename has already taken effect.
-void sync_folder_of(const std::string& path) {
-  const std::string folder = std::filesystem::path(path).parent_path().string();
-  const Descriptor file(
-      ::open(folder.empty() ? "." : folder.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-  if (file.is_open()) ::fsync(file.number());
+std::atomic<int> signal_holders = 0, held_signal = 0;
+
+/// Ends the process by the signal `number`: at once, or when the last holder is released.
+void end_unless_held(int number) {
+  held_signal = number;
+  if (signal_holders > 0) return;
+  held_signal = 0;
+  std::signal(number, SIG_DFL);
+  std::raise(number);
 }
 
-/// Delays this thread's signals while it exists.
-class HeldSignals {
- public:
-  HeldSignals() {
-    sigset_t all;
-    ::sigfillset(&all);
-    ::pthread_sigmask(SIG_BLOCK, &all, &before_);
-  }
-  ~HeldSignals() { ::pthread_sigmask(SIG_SETMASK, &before_, nullptr); }
-  HeldSignals(const HeldSignals&) = delete;
-
- private:
-  sigset_t before_{};
-};
+/// Adds a holder of the signals that would end the process. A signal mask would not do, since any
+/// thread can receive them. Signals that the program handles or ignores stay as they are.
+void hold_signals() {
+  ++signal_holders;
+  for (const int number : {SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2, SIGALRM, SIGXCPU})
+    if (struct sigaction old{};
+        ::sigaction(number, nullptr, &old) == 0 && old.sa_handler == SIG_DFL)
+      std::signal(number, end_unless_held);
+}
 
 std::string temporary_name_beside(const std::string& target) {
   std::random_device random;
@@ -102,15 +107,16 @@ std::string temporary_name_beside(const std::string& target) {
 
 /// Creates a temporary file in the folder of `target`, and returns its descriptor. The file has no
 /// name, so that even a killed process leaves nothing behind. Where the file system lacks that
-/// feature, as NFS does, its name is stored in `temporary`.
-int open_beside(const std::string& target, std::string& temporary) {
+/// feature, as NFS does, its name is stored in `temporary`, and signals are held.
+int open_beside(const std::string& target, mode_t mode, std::string& temporary) {
   // The contents stay private until they have the permissions of the file that they replace.
-  const mode_t mode = ::access(target.c_str(), F_OK) == 0 ? 0600 : 0666;
+  if (::access(target.c_str(), F_OK) == 0) mode = 0600;
   const std::string folder = std::filesystem::path(target).replace_filename(".");
   // An unnamed file can get a name only through /proc.
   if (::access("/proc/self/fd", F_OK) == 0)
     if (const int file = ::open(folder.c_str(), O_TMPFILE | O_RDWR | O_CLOEXEC, mode); file >= 0)
       return file;
+  hold_signals();
   temporary = temporary_name_beside(target);
   return ::open(temporary.c_str(), O_CREAT | O_EXCL | O_RDWR | O_CLOEXEC, mode);
 }
@@ -119,23 +125,22 @@ int open_beside(const std::string& target, std::string& temporary) {
 
 bool Descriptor::close() { return number_ < 0 || ::close(std::exchange(number_, -1)) == 0; }
 
-ReplacingFile::ReplacingFile(const std::string& path) : path_(path), file_(-1) {
+ReplacingFile::ReplacingFile(const std::string& path, unsigned mode) : path_(path), file_(-1) {
   const OutputTarget target = writable_target(path);
   target_ = target.file;
   // A duplicate shares the descriptor's position, whereas opening its path would start at 0.
   file_ = Descriptor(target.descriptor ? ::fcntl(*target.descriptor, F_DUPFD_CLOEXEC, 0)
                      : target_.empty() ? ::open(path.c_str(), O_WRONLY | O_APPEND | O_CLOEXEC)
-                                       : open_beside(target_, temporary_));
+                                       : open_beside(target_, mode, temporary_));
+  holds_signals_ = !temporary_.empty();
   if (file_.is_open()) return;
   const int number = errno;
+  release();
   fail(path_, target_.empty() ? "cannot write" : "cannot create", number);
 }
 
-ReplacingFile::~ReplacingFile() {
-  if (!temporary_.empty()) ::unlink(temporary_.c_str());
-}
-
 void ReplacingFile::write(std::string_view bytes) {
+  if (held_signal != 0) fail(path_, "interrupted");
   while (!bytes.empty()) {
     const ssize_t count = ::write(file_.number(), bytes.data(), bytes.size());
     if (count < 0 && errno != EINTR) fail(path_, "cannot write", errno);
@@ -148,13 +153,24 @@ void ReplacingFile::write(std::string_view bytes) {
 }
 
 void ReplacingFile::commit() {
-  const HeldSignals until_whole;
-  if (target_.empty() || !copy_permissions(file_, target_)) {
-    if (!(target_.empty() ? file_.close() : copy_in_place(file_, target_)))
-      fail(path_, "cannot write", errno);
-    return;
-  }
-  if (::fsync(file_.number()) != 0) fail(path_, "cannot write", errno);
+  sync();
+  close_under_name();
+  replace(/*keeps_old=*/false);
+  finish();
+}
+
+void ReplacingFile::sync() {
+  is_copied_ = !target_.empty() && !copy_permissions(file_, target_);
+  if (!(target_.empty() ? file_.close()
+        : is_copied_    ? reserve_in_place(file_, target_)
+                        : ::fsync(file_.number()) == 0))
+    fail(path_, "cannot write", errno);
+}
+
+void ReplacingFile::close_under_name() {
+  if (held_signal != 0) fail(path_, "interrupted");
+  if (!std::exchange(holds_signals_, true)) hold_signals();
+  if (is_copied_ || !file_.is_open()) return;
   if (temporary_.empty()) {
     temporary_ = temporary_name_beside(target_);
     const std::string unnamed = "/proc/self/fd/" + std::to_string(file_.number());
@@ -162,9 +178,37 @@ void ReplacingFile::commit() {
       fail(path_, "cannot create", errno);
   }
   if (!file_.close()) fail(path_, "cannot write", errno);
-  if (::rename(temporary_.c_str(), target_.c_str()) != 0) fail(path_, "cannot replace", errno);
-  temporary_.clear();
-  sync_folder_of(target_);
+}
+
+void ReplacingFile::replace(bool keeps_old) {
+  if (is_copied_ && !copy_in_place(file_, target_)) fail(path_, "cannot write", errno);
+  if (is_copied_ || target_.empty()) return;
+  const char *const from = temporary_.c_str(), *const to = target_.c_str();
+  is_exchanged_ = keeps_old && ::renameat2(AT_FDCWD, from, AT_FDCWD, to, RENAME_EXCHANGE) == 0;
+  if (is_exchanged_) return;
+  const bool is_absent = ::access(to, F_OK) != 0;
+  if (::rename(from, to) != 0) fail(path_, "cannot replace", errno);
+  is_new_ = is_absent;
+}
+
+void ReplacingFile::restore() {
+  if (is_new_) ::unlink(target_.c_str());
+  // If this fails, the old contents must stay under the temporary name.
+  if (is_exchanged_) ::rename(std::exchange(temporary_, "").c_str(), target_.c_str());
+}
+
+void ReplacingFile::finish() {
+  release();
+  if (target_.empty()) return;
+  // Syncing the folder makes the rename durable. It has taken effect, so a failure is ignored.
+  const std::string folder = std::filesystem::path(target_).replace_filename(".");
+  ::fsync(Descriptor(::open(folder.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC)).number());
+}
+
+void ReplacingFile::release() {
+  if (!temporary_.empty()) ::unlink(std::exchange(temporary_, "").c_str());
+  if (std::exchange(holds_signals_, false) && --signal_holders == 0 && held_signal != 0)
+    end_unless_held(held_signal);
 }
 
 namespace {

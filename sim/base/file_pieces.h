@@ -43,9 +43,9 @@ class Descriptor {
 /// of writable_target(), and Error(kIo) with the system's reason.
 class ReplacingFile {
  public:
-  explicit ReplacingFile(const std::string& path);
+  explicit ReplacingFile(const std::string& path, unsigned mode = 0666);
   /// If commit() has not been called, removes the temporary file and leaves `path` unchanged.
-  ~ReplacingFile();
+  ~ReplacingFile() { release(); }
   ReplacingFile(const ReplacingFile&) = delete;
   ReplacingFile& operator=(const ReplacingFile&) = delete;
 
@@ -55,12 +55,28 @@ class ReplacingFile {
   void commit();
 
  private:
+  // These are the steps of commit(). A FileSet takes each for all its files before the next.
+  friend class FileSet;
+  void sync();
+  /// Gives the temporary file a name, and holds back signals until release().
+  void close_under_name();
+  /// With `keeps_old`, restore() can undo this step, if the file system can exchange two files.
+  void replace(bool keeps_old);
+  void restore();
+  void finish();
+  void release();
+
   std::string path_;       ///< the path as the caller gave it, for messages
   std::string target_;     ///< the file that commit() replaces; empty if it is written in place
   std::string temporary_;  ///< empty unless there is a temporary file with a name
   Descriptor file_;
   std::uint64_t unsynced_ = 0;  ///< bytes that were written since the last sync
+  bool is_copied_ = false, is_new_ = false, is_exchanged_ = false;  ///< how `target_` is replaced
+  bool holds_signals_ = false;
 };
+
+/// Returns `text` compressed as gzip. Equal text gives equal bytes.
+std::string gzipped(std::string_view text);
 
 /// If `path` is a pipe, or "-" for standard input, reads it to its end into an unnamed temporary
 /// file, which RegularFile opens in its place until the process ends. Returns whether `path` is
