@@ -7,7 +7,10 @@
 #include "sim/apps/interop/chakra/chakra_file.h"
 #include "sim/apps/interop/chakra/latest_nodes.h"
 #include "sim/base/file_io.h"
+#include "sim/base/input_guard.h"
+#include "sim/base/json_document.h"
 #include "sim/base/json_writer.h"
+#include "sim/base/output/file_set.h"
 #include "sim/base/output/output_path.h"
 #include "sim/predict/length_waits.h"
 #include "sim/predict/programs.h"
@@ -169,6 +172,18 @@ std::string groups_json(const Job& job) {
   return json.text();
 }
 
+/// Returns the highest rank in the groups of an older export, plus one.
+std::int64_t ranks_in_groups(const std::string& groups_file) {
+  if (!std::filesystem::exists(groups_file)) return 0;
+  const InputGuard not_an_input;
+  const JsonValue groups = read_json_file(groups_file).root();
+  std::int64_t ranks = 0;
+  for (const auto& name : groups.keys())
+    for (const JsonValue& rank : groups.member(name)->elements())
+      ranks = std::max(ranks, rank.as_integer().value_or(0) + 1);
+  return ranks;
+}
+
 }  // namespace
 
 void export_chakra(const Scenario& scenario, const std::string& prefix,
@@ -185,29 +200,40 @@ void export_chakra(const Scenario& scenario, const std::string& prefix,
                                              std::to_string(nodes) + " nodes, and at most " +
                                              std::to_string(kMaxChakraNodes) +
                                              " are written; lower training.global_batch_size");
-  const std::string next = chakra_file_name(prefix, job.ranks.size());
-  if (std::error_code failed; std::filesystem::exists(next, failed))
-    throw Error(
-        ErrorKind::kIo,
-        next +
-            " already exists and would be mistaken for a rank of the new trace; remove the older "
-            "trace, or choose another name");
   check_derived_output(groups_file, [](std::string_view old) {
     return old.starts_with('{') &&
            old.find_first_not_of("0123456789{}[]\":, \n") == std::string_view::npos;
   });
   // Other producers of traces write no file of groups.
+  const auto is_exported = [&](std::string_view old) {
+    return old.starts_with(chakra_bytes({})) && std::filesystem::exists(groups_file);
+  };
   for (Rank rank = 0; rank < job.ranks.size(); ++rank)
-    check_derived_output(chakra_file_name(prefix, rank), [&](std::string_view old) {
-      return old.starts_with(chakra_bytes({})) && std::filesystem::exists(groups_file);
+    check_derived_output(chakra_file_name(prefix, rank), is_exported);
+  FileSet files;
+  std::optional<std::int64_t> old_ranks;
+  // Further ranks would be read as part of the new export. Those of an older one are in its groups
+  // or, in a pipeline, have an attribute that only stepcast writes.
+  for (std::size_t rank = job.ranks.size();; ++rank) {
+    const std::string file = chakra_file_name(prefix, rank);
+    if (!is_existing_file(file)) break;
+    if (!old_ranks) old_ranks = ranks_in_groups(groups_file);
+    check_derived_output(file, [&](std::string_view old) {
+      return is_exported(old) &&
+             (std::cmp_less(rank, *old_ranks) || old.find("comm_way") != old.npos);
     });
-  const std::vector<CostModel> costs = cost_models(scenario);
-  write_text_file_atomically(groups_file, groups_json(job));
-  for (Rank rank = 0; rank < job.ranks.size(); ++rank) {
-    write_text_file_atomically(chakra_file_name(prefix, rank),
-                               chakra_bytes(RankTracer(job, rank, costs).trace()));
-    if (progress) progress(rank + 1, job.ranks.size());
+    files.remove(file);
   }
+  const std::vector<CostModel> costs = cost_models(scenario);
+  // Rank 0 has no nodes from the first rename to the last. If the process is killed in between,
+  // a replay therefore rejects the files.
+  files.add(chakra_file_name(prefix, 0), chakra_bytes({}));
+  files.add(groups_file, groups_json(job));
+  for (auto rank = static_cast<Rank>(job.ranks.size()); rank-- > 0;) {
+    files.add(chakra_file_name(prefix, rank), chakra_bytes(RankTracer(job, rank, costs).trace()));
+    if (progress) progress(job.ranks.size() - rank, job.ranks.size());
+  }
+  files.commit();
 }
 
 }  // namespace stepcast

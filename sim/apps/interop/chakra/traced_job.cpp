@@ -149,8 +149,9 @@ TracedJob read_chakra(const std::string& prefix, std::string groups_file,
     for (const ChakraNode& node : nodes) channels.add_pytorch_groups(node.process_groups);
     TracedGraph graph = traced_graph(file, nodes, rank, channels, roofline);
     if (std::ranges::none_of(graph, [](const TracedNode& node) { return node.op.has_value(); }))
-      throw Error(ErrorKind::kInput,
-                  file + " has no GPU work; link the host and device traces first");
+      throw Error(ErrorKind::kInput, file +
+                                         " has no GPU work; link the host and device traces first, "
+                                         "or repeat an export that was killed");
     warnings.add_rank(nodes, graph);
     graphs.push_back(&*distinct.insert(std::move(graph)).first);
     if (progress) progress(rank + 1, job.ranks.size());
