@@ -55,14 +55,19 @@ std::string event_at(double time) {
   return event;
 }
 
-std::string file_name(std::int64_t seconds) {
+}  // namespace
+
+std::string new_event_file(const std::string& folder, double time) {
   std::array<char, 256> host{};
   if (::gethostname(host.data(), host.size() - 1) != 0) host = {'h', 'o', 's', 't'};
-  return "events.out.tfevents." + std::to_string(seconds) + "." + host.data() + "." +
-         std::to_string(::getpid());
+  const std::string first = folder + "/events.out.tfevents." +
+                            std::to_string(static_cast<std::int64_t>(time)) + "." + host.data() +
+                            "." + std::to_string(::getpid());
+  std::string path = first;
+  for (int again = 1; ::access(path.c_str(), F_OK) == 0; ++again)
+    path = first + "." + std::to_string(again);
+  return path;
 }
-
-}  // namespace
 
 std::string first_event_record(double time) {
   std::string event = event_at(time);
@@ -94,10 +99,7 @@ EventFile::EventFile(const std::string& folder) {
   if (wrong)
     throw Error(ErrorKind::kIo, {{.file = folder, .message = "cannot create: " + wrong.message()}});
   const std::chrono::duration<double> now = std::chrono::system_clock::now().time_since_epoch();
-  const auto seconds = static_cast<std::int64_t>(now.count());
-  path_ = folder + "/" + file_name(seconds);
-  for (int again = 1; std::filesystem::exists(path_, wrong); ++again)
-    path_ = folder + "/" + file_name(seconds) + "." + std::to_string(again);
+  path_ = new_event_file(folder, now.count());
   out_.open(path_, std::ios::binary);
   out_ << first_event_record(now.count());
   flush();

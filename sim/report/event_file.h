@@ -29,6 +29,9 @@ std::string first_event_record(double time);
 std::string scalar_event_record(double time, std::int64_t step,
                                 std::span<const EventScalar> scalars);
 
+/// Returns an unused path in `folder` that TensorBoard reads as an event file.
+std::string new_event_file(const std::string& folder, double time);
+
 /// An append-only event file, which TensorBoard can read while it is being written.
 class EventFile {
  public:

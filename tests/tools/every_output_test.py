@@ -1,5 +1,7 @@
-"""Aims every output of every command at each input, a link, a protected file and a stream, and compares the folder."""
+"""Aims every output of every command at each input, a link, a protected file, a stream and a full disk, and closes the
+command's pipes. Each test compares the folder before and after."""
 import argparse
+import itertools
 import json
 import os
 import pathlib
@@ -8,11 +10,13 @@ import re
 import resource
 import shlex
 import shutil
+import signal
 import subprocess
 import tempfile
+import time
 import unittest
 import zipfile
-from typing import Any, Iterator
+from typing import Any, Callable, Iterator
 
 PROGRAM = os.path.abspath(os.environ["STEPCAST_BINARY"])
 ROOT = pathlib.Path(__file__).resolve().parents[2]
@@ -52,7 +56,7 @@ FILE_OUTPUTS = {
     "predict job.json": OF_A_STEP + " --links --flows", "search job.json": OF_A_STEP, "predict ddp.json": "--output",
     "search job.json --tokens 1M --gpus 2 --offers quotes.csv": "--report --output --csv",
     "search job.json --vary nic_bandwidth=100Gb/s,400Gb/s": "--report --output --csv",
-    "search study.json": "--csv --store", "explain job.json": "--report",
+    "search study.json --workers 1": "--csv --store", "explain job.json": "--report",
     "import auto run.sh --topology cluster.json": "--output",
     "export simgrid-platform cluster.json --gpus 8": "--output",
     "export launch tune.json --checkpoint a/b --dataset data.jsonl": "--output",
@@ -76,6 +80,10 @@ DERIVED_OUTPUTS = {
 # These commands need PyTorch or many runs, so only their refusals are tested here.
 SLOW_DERIVED_OUTPUTS = {"capture train.py --topology cluster.json --output": "out.capture.gz",
                         "fit runs.csv --first-errors quotes.csv --evidence": "out/scales.json"}
+# These outputs keep the work so far on purpose, and belong to no set.
+SAVED_DURING_WORK = ("--store", "--loss-csv", "--save")
+# These commands measure times, and their shared memory is subject to a file size limit.
+RUNS_RANKS = re.compile(r"live |methods |.* --live ")
 
 
 class FolderCase(unittest.TestCase):
@@ -107,6 +115,114 @@ class FolderCase(unittest.TestCase):
 
 def file_outputs() -> Iterator[str]:
     return (f"{command} {flag}" for command, flags in FILE_OUTPUTS.items() for flag in flags.split())
+
+
+def sets_of_outputs() -> Iterator[str]:
+    """Yields each command with all its outputs at once. Their names begin with "out"."""
+    for command, flags in FILE_OUTPUTS.items():
+        yield " ".join([command, *(f"{flag} out{flag}" for flag in flags.split())])
+    yield from (f"{line} out" for line in DERIVED_OUTPUTS)
+    yield "predict tune.json --launch --checkpoint a/b --output out --trace out.gz --tensorboard out-events"
+
+
+def limit(kind: int, value: int) -> Callable[[], None]:
+    return lambda: resource.setrlimit(kind, (value, value))
+
+
+class EverySet(FolderCase):
+    def outputs(self, line: str) -> tuple[int, dict[str, bytes]]:
+        """Runs the command in a folder without its outputs, and returns its exit code and the files that it leaves."""
+        self.shell("rm -rf out*")
+        before = self.state()
+        code = self.shell(line).returncode
+        return code, {re.sub(r"tfevents.*", "", name): (self.folder / name).read_bytes()
+                      for name in self.state() if name not in before}
+
+    def identities(self) -> dict[pathlib.Path, object]:
+        return {path: path.is_dir() or (path.stat().st_ino, path.read_bytes()) for path in self.folder.rglob("*")}
+
+    def test_is_written_whatever_becomes_of_the_text(self) -> None:
+        # Descriptor 4 is a pipe whose reader has gone.
+        closed = "rm -f pipe; mkfifo pipe; exec 3<> pipe 4> pipe 3<&-; rm pipe; "
+        for line in sets_of_outputs():
+            code, normal = self.outputs(f"$S {line}")
+            self.assertEqual((code, bool(normal)), (0, True), line)
+            code_without_answer = 5 if self.shell(f"rm -rf out*; $S {line}").stdout else 0
+            for streams, expected in ((">&4 2>&4", code_without_answer), ("2>&4", 0),
+                                      (">/dev/full 2>&-", code_without_answer)):
+                with self.subTest(f"{line} {streams}"):
+                    code, files = self.outputs(f"{closed} $S {line} {streams}")
+                    self.assertEqual((code, files.keys()), (expected, normal.keys()))
+                    for name, contents in files.items():
+                        has_times = RUNS_RANKS.match(line) and not name.endswith(SAVED_DURING_WORK)
+                        if has_times or name.endswith("events.out."):
+                            self.assertGreater(len(contents), 0.8 * len(normal[name]), name)
+                        else:
+                            self.assertEqual(contents, normal[name], name)
+
+    def test_is_kept_whole_if_its_largest_file_does_not_fit(self) -> None:
+        for line in itertools.filterfalse(RUNS_RANKS.match, sets_of_outputs()):
+            line = line.replace("--store out--store", "")
+            with self.subTest(line):
+                size = max(map(len, self.outputs(f"$S {line}")[1].values()))
+                # A probe's folder that is complete is not written again.
+                for preparation in ("true", "rm -rf out*")[line.startswith("probe"):]:
+                    self.shell(preparation)
+                    before = self.identities()
+                    done = self.shell(f"$S {line}", preexec_fn=limit(resource.RLIMIT_FSIZE, size * 9 // 10))
+                    self.assertEqual((done.returncode, self.identities()), (5, before), done.stderr)
+                    self.assertRegex(done.stderr, "out.*: cannot write: File too large")
+                    self.assertNotRegex(done.stdout + done.stderr, r"(?m)^(wrote|Saved|trace of)|predict out")
+
+    def test_of_ranks_is_kept_whole_on_a_full_disk(self) -> None:
+        mount = "mkdir -p disk && mount -t tmpfs -o size=16m none disk && cp *.json* disk && cd disk"
+        if self.shell(f"unshare -rm sh -c '{mount}'").returncode != 0:
+            self.skipTest("a small disk needs user namespaces")
+        for line in filter(RUNS_RANKS.match, sets_of_outputs()):
+            if "--tensorboard" in line:  # Events are appended to a new file during the run.
+                continue
+            with self.subTest(line):
+                files = self.outputs(f"$S {line}")[1]
+                free = max(len(files[name]) for name in files if not name.endswith(SAVED_DURING_WORK)) * 9 // 10
+                listing = "ls -Ai -I out--loss-csv -I rest"
+                done = self.shell(f"unshare -rm sh -c '{mount} && $S {line} > /dev/null && {listing} > ../before;"
+                                  f" cat /dev/zero > rest; truncate -s -{free // 4096 * 4096} rest;"
+                                  f" $S {line}; code=$?; {listing} > ../after; exit $code'")
+                self.assertRegex(done.stderr, "out.*: cannot write: No space")
+                self.assertEqual((done.returncode, (self.folder / "after").read_text()),
+                                 (5, (self.folder / "before").read_text()))
+
+
+class ChakraSet(FolderCase):
+    LARGE = "export chakra job.json --gpus 256 --global-batch-size 256 -o step"
+
+    def members(self) -> list[str]:
+        return sorted(path.name for path in self.folder.iterdir() if path.name.startswith(("step.", ".stepcast")))
+
+    def test_a_smaller_export_removes_the_further_ranks(self) -> None:
+        for larger in ("--gpus 4", "--gpus 2 --pp 2"):
+            self.changes(f"export chakra job.json {larger} -o step", 0)
+            self.changes("export chakra job.json --gpus 1 -o step", 0)
+            self.assertEqual(self.members(), ["step.0.et", "step.groups.json"])
+
+    def test_a_further_file_of_unknown_origin_is_kept(self) -> None:
+        for maker in ("echo mine >", "cp step.1.et"):
+            self.shell(f"{maker} step.2.et")
+            self.assertEqual(self.changes("export chakra job.json -o step", 2), set())
+
+    def test_more_ranks_than_open_files(self) -> None:
+        self.changes(self.LARGE, 0, preexec_fn=limit(resource.RLIMIT_NOFILE, 32))
+        self.assertEqual(len(self.members()), 257)
+
+    def test_a_signal_leaves_the_old_set_and_no_temporary_file(self) -> None:
+        before = self.state()
+        for number, open_files in ((signal.SIGTERM, 32), (signal.SIGHUP, 1024), (signal.SIGKILL, 1024)):
+            process = subprocess.Popen([PROGRAM, *self.LARGE.split()], cwd=self.folder,
+                                       preexec_fn=limit(resource.RLIMIT_NOFILE, open_files))
+            while len(os.listdir(f"/proc/{process.pid}/fd")) + len(self.members()) < 30 and process.poll() is None:
+                time.sleep(0.001)
+            process.send_signal(number)
+            self.assertEqual((process.wait(), self.state()), (-number, before))
 
 
 class EveryOutput(FolderCase):
@@ -239,13 +355,19 @@ class OneOutput(FolderCase):
         self.changes("import auto run.sh --topology cluster.json -o far/job.json && $S predict far/job.json", 0)
         self.assertEqual(json.loads(self.shell("$S predict far/job.json --json").stdout)["topology"], "lab")
 
-    def test_a_failed_write_leaves_the_old_file_and_no_other(self) -> None:
-        def limit() -> None:
-            resource.setrlimit(resource.RLIMIT_FSIZE, (100, 100))
-        self.shell("echo old > page")
-        before = self.state()
-        self.assertEqual(self.shell("trap '' XFSZ; $S predict job.json --report page", preexec_fn=limit).returncode, 5)
-        self.assertEqual(self.state(), before)
+    def test_a_late_error_replaces_no_file(self) -> None:
+        self.shell("echo mine > lab-nccl-ib.json")
+        self.assertEqual((self.changes(FIT + "inter_efficiency -o lab.json", 2), self.done.stdout), (set(), ""))
+
+    def test_a_stream_that_fails_loses_no_other_output(self) -> None:
+        self.assertEqual(self.changes("predict job.json --csv - --report /dev/fd/3 -o new 3> page > /dev/full", 5),
+                         {"page", "new"})
+        self.assertIn("</html>", (self.folder / "page").read_text())
+        self.assertEqual((self.changes("search job.json -o /dev/full --csv rows", 5), self.done.stdout), ({"rows"}, ""))
+
+    def test_a_study_keeps_its_results_if_its_table_fails(self) -> None:
+        self.assertEqual(self.changes("search study.json --store kept --csv /dev/full", 5), {"kept"})
+        self.assertEqual(self.done.stdout, self.shell("$S search study.json --store kept").stdout)
 
     def test_the_owner_and_the_mode_stay(self) -> None:
         # Only root can give a file to another user.

@@ -53,7 +53,7 @@ void write_profiles(const CalibrateArguments& arguments, const SharedFit& fit) {
     return arguments.output + "/" + profile.name + ".json";
   };
   for (const NetworkProfile& profile : fit.profiles) check_derived_output(file_of(profile), mark);
-  std::filesystem::create_directories(arguments.output);
+  output_files().add_folder(arguments.output);
   for (const NetworkProfile& profile : fit.profiles)
     write_profile(profile, source, file_of(profile));
 }

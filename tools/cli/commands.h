@@ -5,6 +5,7 @@
 #include <functional>
 #include <string>
 
+#include "sim/base/output/file_set.h"
 #include "tools/cli/common/failure.h"
 #include "tools/cli/common/options.h"
 
@@ -45,9 +46,16 @@ void add_diagnose(Options& options, std::function<int()>& run);
 void add_serve(Options& options, std::function<int()>& run);
 void add_worker(Options& options, std::function<int()>& run);
 
+// What a command writes and prints with these functions takes effect when it returns: first all its
+// files, as a set, and then the text. If it throws, no file is replaced (common/output.h).
+
 /// Prints the command's answer: on standard output, or on standard error if one of its files goes
-/// to standard output. Throws Error(kIo) when it can't be written (closed, disk full).
+/// to standard output. If the command has files and they are not written, the answer is dropped.
 void print(const std::string& text);
+
+/// Like print(), for the results of long work. They are printed even if the files are not written,
+/// so `text` must name no file.
+void print_regardless(const std::string& text);
 
 /// Writes an output file, and names it on standard error after `label`; with an empty label, the
 /// caller names it. "-" is standard output. Throws the errors of ReplacingFile
@@ -57,5 +65,15 @@ void write_output(const std::string& file, const std::string& text,
 
 /// Names an output on standard error that write_output() has not written, such as a folder.
 void name_output(const std::string& file, const std::string& label = "wrote");
+
+/// Prints `text`, which is about the command's files, on standard error once they are written.
+void print_about_files(const std::string& text);
+
+/// Returns the files that write_output() has staged, to add a folder or an executable file.
+FileSet& output_files();
+
+/// Makes the output so far take effect now, for a command that goes on or fails after its results.
+/// Throws Error(kIo) if a file or standard output cannot be written.
+void publish_outputs();
 
 }  // namespace stepcast::cli

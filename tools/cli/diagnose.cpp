@@ -121,8 +121,7 @@ void write_stack(const DiagnoseArguments& arguments, const TracedRun& run, const
   JsonWriter json;
   copy_json(json, *parse_json(text, arguments.stack_file).root().member("stack"));
   write_output(arguments.stack_file, json.text());
-  std::fprintf(stderr, "with the measured costs, the simulated step is %s\n",
-               to_text(step_time).c_str());
+  print_about_files("with the measured costs, the simulated step is " + to_text(step_time) + "\n");
 }
 
 /// Sets the scenario from the flags, or the topology if they describe only a cluster.
@@ -197,6 +196,7 @@ int diagnose_command(const DiagnoseArguments& arguments) {
   if (!arguments.stack_file.empty()) write_stack(arguments, run, *scenario, find_library());
   if (!arguments.page.empty()) write_output(arguments.page, diagnosis_page(diagnosis));
   print(arguments.json ? diagnosis_json(diagnosis) : diagnosis_text(diagnosis));
+  publish_outputs();
   if (!diagnosis.verdict) return 0;
   const NamedVerdict traced(ranks_text({diagnosis.measured.rank}), *diagnosis.verdict);
   return arguments.verdict.exit_code(std::span(&traced, 1));

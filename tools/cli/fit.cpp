@@ -166,8 +166,7 @@ int write_evidence_files(FitArguments& arguments) {
     pool.progress = std::bind_front(&Progress::update, &progress);
     files = compile_evidence(arguments.inputs, arguments.first_errors, find_library(), pool);
   }
-  std::error_code ignored;  // Writing the first file reports a folder that is missing.
-  std::filesystem::create_directories(arguments.evidence, ignored);
+  output_files().add_folder(arguments.evidence);
   write_output(table, files.table);
   write_output(scales, files.scales);
   print(files.scales);

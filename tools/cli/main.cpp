@@ -26,7 +26,8 @@ void reserve_standard_descriptors() {
 int main(int argc, char** argv) {
   using namespace stepcast;
   cli::reserve_standard_descriptors();
-  std::signal(SIGPIPE, SIG_IGN);  // a reader that went away is a failed write, exit code 5
+  std::signal(SIGPIPE, SIG_IGN);     // a reader that went away is a failed write, exit code 5
+  std::signal(SIGXFSZ, [](int) {});  // So is a file size limit. Children do not inherit a handler.
   try {
     return cli::run_naming_flags(argc, argv);
   } catch (...) {

@@ -47,15 +47,10 @@ void require_no_other_plan(const std::filesystem::path& folder, const std::vecto
 
 void write_probe_files(const std::filesystem::path& folder, const std::vector<JobFile>& files) {
   require_no_other_plan(folder, files);
-  std::filesystem::create_directories(folder);
-  for (const JobFile& file : files) {
-    const std::filesystem::path path = folder / file.name;
-    if (std::filesystem::exists(path)) continue;
-    write_output(path, file.text, "");
-    if (path.extension() == ".sh")
-      std::filesystem::permissions(path, std::filesystem::perms::owner_exec,
-                                   std::filesystem::perm_options::add);
-  }
+  output_files().add_folder(folder);
+  for (const JobFile& file : files)
+    if (!std::filesystem::exists(folder / file.name))
+      output_files().add(folder / file.name, file.text, file.name.ends_with(".sh") ? 0766 : 0666);
   name_output(folder, "the probes are in");
 }
 

@@ -155,7 +155,10 @@ int run_guarded(const Command& command) {
                               {{"option", option.long_name()}}));
   const InputGuard guard;
   const CheckedOutputs outputs(command.options);
-  return command.run();
+  PendingOutput output;
+  const int exit_code = command.run();
+  output.publish();
+  return exit_code;
 }
 
 }  // namespace

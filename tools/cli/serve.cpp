@@ -36,6 +36,7 @@ int serve_command(const ServeArguments& arguments) {
   serve_locally(static_cast<std::uint16_t>(arguments.port), pages, [](const std::string& address) {
     print("Open " + address +
           "\nKeep the key in this URL private. Press Ctrl-C to stop the server.\n");
+    publish_outputs();
   });
   return 0;
 }

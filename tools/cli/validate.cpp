@@ -90,8 +90,7 @@ void write_scenarios(const ValidateArguments& arguments, const Validation& valid
       return old == file.text ||
              old == with_checksum("{" + std::string(old.substr(old.find(',') + 1)));
     });
-  std::error_code ignored;  // Writing the first file reports a folder that is missing.
-  std::filesystem::create_directories(folder, ignored);
+  output_files().add_folder(folder);
   for (const ScenarioFile& file : files)
     write_output(folder / file.name, with_checksum(file.text), "");
   name_output(folder, "wrote " + counted(std::ssize(files), "scenario") + " to");
@@ -224,6 +223,7 @@ int validate_command(ValidateArguments& arguments, const Options& options) {
   else
     print(answer_text(verdict_document(runs, arguments.verbose ? Detail::kVerbose : Detail::kUsual),
                       source.notes));
+  publish_outputs();
   require_predictions(arguments.ledger, validation);
   return runs.empty() ? exit_code_of_rows(arguments, validation)
                       : arguments.verdict.exit_code(runs, source.notes.all());

@@ -152,6 +152,7 @@ int worker_command() {
     write_coded_problems(json, "problems", given.problems);
     json.end_object();
     print(json.text());
+    publish_outputs();
     abort_if_interrupted();
   }
   return 0;

@@ -5,7 +5,9 @@
 #include <cerrno>
 #include <cstdio>
 #include <cstring>
+#include <exception>
 #include <map>
+#include <utility>
 
 #include "sim/base/error.h"
 #include "sim/base/file_io.h"
@@ -18,7 +20,18 @@ namespace stepcast::cli {
 namespace {
 
 PrintedText* kept = nullptr;
+PendingOutput* pending = nullptr;
 bool is_stdout_reserved = false;
+
+/// Calls `print` now, or after the output that is waiting.
+void in_order(std::function<void()> print, bool needs_files) {
+  if (pending == nullptr || (pending->texts.empty() && !needs_files)) return print();
+  pending->texts.push_back({.print = std::move(print), .needs_files = needs_files});
+}
+
+bool has_waiting_output() {
+  return pending != nullptr && !(pending->files.empty() && pending->streams.empty());
+}
 
 /// Returns the path that `option` writes, or "".
 std::string output_of(const Option& option) {
@@ -56,6 +69,34 @@ CheckedOutputs::CheckedOutputs(const Options& options) {
 
 CheckedOutputs::~CheckedOutputs() { is_stdout_reserved = false; }
 
+PendingOutput::PendingOutput() : outer(std::exchange(pending, this)) {}
+
+PendingOutput::~PendingOutput() {
+  pending = outer;
+  for (const Text& text : texts) try {
+      if (!text.needs_files) text.print();
+    } catch (const Error&) {  // The error that ends the command is the one to report.
+    }
+}
+
+void PendingOutput::publish() {
+  std::exception_ptr first;
+  const auto attempt = [&](const std::function<void()>& output) {
+    try {
+      output();
+    } catch (const Error&) {
+      if (!first) first = std::current_exception();
+    }
+  };
+  attempt([&] { files.commit(); });
+  if (first) streams.clear();
+  for (const auto& stream : std::exchange(streams, {})) attempt(stream);
+  const bool are_written = !first;
+  for (const Text& text : std::exchange(texts, {}))
+    if (are_written || !text.needs_files) attempt(text.print);
+  if (first) std::rethrow_exception(first);
+}
+
 PrintedText::PrintedText() {
   STEPCAST_CHECK(kept == nullptr, "two keep what is printed");
   kept = this;
@@ -78,7 +119,7 @@ std::string note_text(const Note& note, NoteLayout layout) {
 
 void print_note(const Note& note, NoteLayout layout) {
   PrintedText::record(note);
-  std::fputs(note_text(note, layout).c_str(), stderr);
+  in_order([text = note_text(note, layout)] { std::fputs(text.c_str(), stderr); }, false);
 }
 
 void print_to(std::FILE* stream, const std::string& text) {
@@ -95,18 +136,40 @@ void print_to(std::FILE* stream, const std::string& text) {
   throw Error(ErrorKind::kIo, std::string("standard output: ") + std::strerror(errno));
 }
 
-void print(const std::string& text) { print_to(is_stdout_reserved ? stderr : stdout, text); }
+void print_regardless(const std::string& text) {
+  const auto output = [=] { print_to(is_stdout_reserved ? stderr : stdout, text); };
+  pending ? pending->texts.push_back({.print = output, .needs_files = false}) : output();
+}
+
+void print(const std::string& text) {
+  print_regardless(text);
+  if (pending)
+    pending->texts.back().needs_files = has_waiting_output() || !announced_outputs().empty();
+}
+
+void print_about_files(const std::string& text) {
+  in_order([=] { std::fputs(text.c_str(), stderr); }, has_waiting_output());
+}
 
 void write_output(const std::string& file, const std::string& text, const std::string& label) {
-  file == "-" ? print_to(stdout, text) : write_text_file_atomically(file, text);
+  if (file == "-")
+    in_order([=] { print_to(stdout, text); }, true);
+  else if (is_stream(file))
+    pending->streams.emplace_back([=] { write_text_file_atomically(file, text); });
+  else
+    pending->files.add(file, text);
   name_output(file, label);
 }
 
 void name_output(const std::string& file, const std::string& label) {
   if (label.empty() || is_stream(file)) return;
   const Note note = source_note("output_file", label + " " + file, {{"file", file}});
-  if (kept != nullptr) return PrintedText::record(note);
-  std::fprintf(stderr, "%s\n", note.text.c_str());
+  if (kept == nullptr) return print_about_files(note.text + "\n");
+  in_order([=] { PrintedText::record(note); }, has_waiting_output());
 }
+
+FileSet& output_files() { return pending->files; }
+
+void publish_outputs() { pending->publish(); }
 
 }  // namespace stepcast::cli

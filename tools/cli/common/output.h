@@ -2,10 +2,12 @@
 #pragma once
 
 #include <cstdio>
+#include <functional>
 #include <string>
 #include <vector>
 
 #include "sim/base/messages/note.h"
+#include "sim/base/output/file_set.h"
 #include "tools/cli/common/options.h"
 
 namespace stepcast::cli {
@@ -19,6 +21,29 @@ class CheckedOutputs {
   explicit CheckedOutputs(const Options& options);
   ~CheckedOutputs();
   CheckedOutputs(const CheckedOutputs&) = delete;
+};
+
+/// Holds back the files and the text of a command until publish(), so that a closed pipe cannot
+/// lose a file, and no answer announces a file that fails. Progress and notes are printed at once,
+/// unless earlier text is waiting. If instances are nested, only the innermost one is active.
+struct PendingOutput {
+  PendingOutput();
+  /// Discards what has not been published, but prints the text that needs no file.
+  ~PendingOutput();
+  PendingOutput(const PendingOutput&) = delete;
+
+  /// Replaces the files, writes the streams, and prints the text. A closed stream does not stop the
+  /// others. Throws the first error.
+  void publish();
+
+  struct Text {
+    std::function<void()> print;
+    bool needs_files;
+  };
+  FileSet files;
+  std::vector<std::function<void()>> streams;  ///< outputs such as a named pipe or /dev/fd/3
+  std::vector<Text> texts;
+  PendingOutput* outer;
 };
 
 /// Captures in a string everything that commands write with print() while this object exists. Only

@@ -23,9 +23,11 @@ void write_trace(const Prediction& prediction, const std::string& file, bool all
 /// live runs.
 void write_events(const Prediction& prediction, const std::string& folder) {
   const std::chrono::duration<double> now = std::chrono::system_clock::now().time_since_epoch();
-  EventFile file(folder);
-  file.add(now.count(), 1, predicted_scalars(prediction.job, prediction.report));
-  file.flush();
+  output_files().add_folder(folder);
+  output_files().add(new_event_file(folder, now.count()),
+                     first_event_record(now.count()) +
+                         scalar_event_record(now.count(), 1,
+                                             predicted_scalars(prediction.job, prediction.report)));
   name_output(folder, "wrote TensorBoard events to");
 }
 

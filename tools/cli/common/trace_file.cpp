@@ -1,8 +1,6 @@
 #include "tools/cli/common/trace_file.h"
 
-#include <cstdio>
-
-#include "sim/base/file_io.h"
+#include "sim/base/file_pieces.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
 #include "sim/base/text/file_extension.h"
@@ -19,9 +17,8 @@ constexpr std::size_t kMostTracedOps = 700'000;
 }  // namespace
 
 void write_timeline(const std::string& text, const std::string& file, const std::string& label) {
-  has_extension(file, ".gz") ? write_gzip_file(file, text) : write_output(file, text, "");
-  std::fprintf(stderr, "%s: %s (open it at https://ui.perfetto.dev)\n", label.c_str(),
-               file.c_str());
+  has_extension(file, ".gz") ? write_output(file, gzipped(text), "") : write_output(file, text, "");
+  print_about_files(label + ": " + file + " (open it at https://ui.perfetto.dev)\n");
 }
 
 void write_trace_file(const Job& job, const Trace& trace,
@@ -32,10 +29,9 @@ void write_trace_file(const Job& job, const Trace& trace,
   write_timeline(chrome_trace(job, trace, memory_by_program, outlined), file,
                  "trace of " + with_thousands(static_cast<double>(trace.spans.size())) + " ops");
   if (!outlined.empty())
-    std::fprintf(stderr,
-                 "To keep the file small, it has only the passes, layers and memory of %s.\n"
-                 "--trace-all writes the ops of every rank.\n",
-                 counted(std::ssize(outlined), "rank").c_str());
+    print_about_files("To keep the file small, it has only the passes, layers and memory of " +
+                      counted(std::ssize(outlined), "rank") +
+                      ".\n--trace-all writes the ops of every rank.\n");
 }
 
 void write_both_traces(const Job& job, const Trace& a, const Trace& b, const std::string& name_a,

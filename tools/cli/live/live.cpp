@@ -21,6 +21,7 @@
 #include "sim/stepcast.h"
 #include "tools/cli/commands.h"
 #include "tools/cli/common/memory_fit.h"
+#include "tools/cli/common/output.h"
 #include "tools/cli/common/scenario_arguments.h"
 #include "tools/cli/common/trace_file.h"
 #include "tools/cli/common/verdict_arguments.h"
@@ -104,25 +105,28 @@ void write_trace(const LiveRun& run, const std::string& file) {
   write_trace_file(run.job, last_step(run.outcome), memory, file);
 }
 
-/// Prints the results and writes the output files. Every output is attempted, even if an earlier
-/// one fails. Returns the first error, if any.
+/// Writes the output files and prints the results. A run cannot be repeated exactly, so each set of
+/// outputs is attempted even if an earlier one fails. Returns the first error, if any.
 std::optional<Error> put_out(const LiveArguments& arguments, const LiveRun& run) {
   std::optional<Error> first;
   const auto attempt = [&](const auto& output) {
     try {
+      PendingOutput set;
       output();
+      set.publish();
     } catch (const Error& error) {
       if (!first) first = error;
     }
   };
-  attempt([&] { print(arguments.json ? live_json(run) : live_table(run)); });
   if (!arguments.loss_csv.empty())
     attempt([&] {
       write_losses(run.outcome.losses(run.job), first_step(run), run.outcome.failure.empty(),
                    arguments.loss_csv);
     });
-  if (!arguments.trace.empty()) attempt([&] { write_trace(run, arguments.trace); });
-  if (!arguments.page.empty()) attempt([&] { write_output(arguments.page, live_page(run)); });
+  attempt([&] {
+    if (!arguments.trace.empty()) write_trace(run, arguments.trace);
+    if (!arguments.page.empty()) write_output(arguments.page, live_page(run));
+  });
   if (run.events)
     attempt([&] {
       run.events->update(run.outcome.records());
@@ -133,6 +137,7 @@ std::optional<Error> put_out(const LiveArguments& arguments, const LiveRun& run)
       attempt([&] { throw Error(ErrorKind::kIo, why); });
   if (!first && is_existing_file(arguments.training.save) && run.outcome.ranks.front().has_saved)
     name_output(arguments.training.save, "checkpoint:");
+  attempt([&] { print_regardless(arguments.json ? live_json(run) : live_table(run)); });
   return first;
 }
 

@@ -1,6 +1,7 @@
 #include "tools/cli/live/live_losses.h"
 
 #include "sim/base/error.h"
+#include "sim/base/file_io.h"
 #include "sim/base/output/output_path.h"
 #include "sim/base/printed.h"
 #include "tools/cli/commands.h"
@@ -20,7 +21,7 @@ void LossFile::update(const std::vector<double>& losses) {
   if (!out_.is_open() || losses.size() < written_) {
     if (is_stream(file_)) return;  // A stream gets the losses once, from write_losses().
     try {
-      write_output(file_, kHeader, "");
+      write_text_file_atomically(file_, kHeader);
     } catch (const Error&) {
       return;
     }

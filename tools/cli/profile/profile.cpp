@@ -299,21 +299,21 @@ int measure(ProfileArguments arguments, const Options& options) {
                            arguments.scenario.empty() ? "live-small-dp2" : arguments.scenario};
   use.predict_command =
       with_profile_flag(with_job_words(use.predict_command, arguments), arguments.output);
-  // Write the file before printing, because the terminal may have been closed. If writing fails,
-  // print the timings before rethrowing the error.
+  // If writing fails, print the timings before rethrowing the error.
   std::exception_ptr not_written;
   try {
     if (!arguments.output.empty())
       save_profile(
           arguments.output, fitted.profile,
           kMeasuredSource + target->machine() + (base ? ", over the profile " + base->name : ""));
+    publish_outputs();
   } catch (const Error&) {
     not_written = std::current_exception();
     use.predict_command.clear();
   }
-  print(arguments.json ? profile_json(device, run, fitted, use)
-                       : speeds_table(device, run.timed, library) + "\n" +
-                             profile_table(device, run, fitted) + use_text(use));
+  print_regardless(arguments.json ? profile_json(device, run, fitted, use)
+                                  : speeds_table(device, run.timed, library) + "\n" +
+                                        profile_table(device, run, fitted) + use_text(use));
   if (not_written) std::rethrow_exception(not_written);
   raise_if_broken(arguments, run);
   return 0;
@@ -503,6 +503,7 @@ void add_profile(Options& options, std::function<int()>& run) {
     require_gpu_for_its_options(*arguments, {&gpu, &as, &overlap, &quick});
     resolve_profiled_job(*arguments, options);
     const int exit_code = profile_command(*arguments, options);
+    publish_outputs();
     StopOnSignal::end_if_terminated();
     return exit_code;
   };

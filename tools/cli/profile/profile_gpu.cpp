@@ -6,6 +6,7 @@
 #include "kernels/gpu_profiler/gpu_profile.h"
 #include "kernels/gpu_profiler/opened_gpu.h"
 #include "kernels/profiler/sweep.h"
+#include "sim/base/file_io.h"
 #include "sim/base/named_by.h"
 #include "sim/base/quantity_text.h"
 #include "sim/capture/profiled_calls.h"
@@ -194,7 +195,7 @@ LocalGpu estimated_gpu(OpenedGpu& gpu, const std::string& file, const Library& l
   Problems problems;
   const Device device = read_device(parse_json(text, "the estimated datasheet").root(), problems);
   problems.raise_if_any();
-  if (!file.empty()) write_output(file, text, "");
+  if (!file.empty()) write_text_file_atomically(file, text);
   return {.name = facts.name, .device = device, .argument = file.empty() ? text : as_path(file)};
 }
 

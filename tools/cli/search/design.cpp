@@ -186,7 +186,6 @@ int search_design(const SearchArguments& arguments, const Library& library) {
   std::vector<Note> warnings;
   for (const Workload& workload : workloads)
     for (Note& warning : workload.source().notes.warnings()) warnings.push_back(std::move(warning));
-  // Write the file first, since the output printed below says that it has been saved.
   if (!arguments.output.empty())
     write_output(arguments.output, result.designs[result.shown.ranking[row]].topology);
   if (arguments.json)

@@ -39,8 +39,9 @@ void report(const Study& study, const std::vector<StudyAnswer>& answers, bool js
                                 "; for current predictions, give --store a new file",
                             {{"count", std::to_string(count)}, {"version", version}}));
   }
-  print(json ? study_json(study, answers) : study_table(study, answers));
+  print_regardless(json ? study_json(study, answers) : study_table(study, answers));
   if (!csv.empty()) write_output(csv, study_csv(study, answers));
+  publish_outputs();
   const auto failed = std::ranges::count_if(
       answers, [](const StudyAnswer& answer) { return !answer.failure.empty(); });
   if (failed > 0)

@@ -4,6 +4,7 @@
 
 #include "sim/base/file_io.h"
 #include "sim/base/input_guard.h"
+#include "sim/base/output/file_set.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
@@ -47,14 +48,16 @@ void LibraryEdit::set(const std::string& place, const std::string& value) {
 
 std::vector<std::string> LibraryEdit::write(const std::string& folder) const {
   std::vector<std::string> paths;
+  FileSet edited;
   for (const auto& [name, file] : files_) {
     if (!file.changed) continue;
     const std::filesystem::path path = folder.empty() ? file.path : folder + "/" + name;
-    std::filesystem::create_directories(path.parent_path());
+    edited.add_folder(path.parent_path());
     allow_update(path);
-    write_text_file_atomically(path, file.text);
+    edited.add(path, file.text);
     paths.push_back(path);
   }
+  edited.commit();
   return paths;
 }
 
