@@ -6,7 +6,6 @@
 
 #include "sim/apps/choose/advice/advice_report.h"
 #include "sim/base/copy_json.h"
-#include "sim/base/file_pieces.h"
 #include "sim/base/input_guard.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/named_by.h"
@@ -137,16 +136,13 @@ void require_other_output(const std::string& output, const std::vector<std::stri
       "-o " + output + " would overwrite a file that the command reads; choose another name");
 }
 
-/// Writes the capture record and its scenario file. Both are written in full before either replaces
-/// an existing file, so a full disk or an interrupt cannot leave a mismatched pair.
+/// Writes the capture record and its scenario file, which the command goes on to read.
 void write_capture(const CaptureArguments& arguments, const std::filesystem::path& record,
                    const Recording& recording, const CaptureRecipe& recipe) {
   const DeferInterrupts whole;
-  ReplacingFile record_file(record), scenario_file(arguments.output);
-  record_file.write(recording.record);
-  scenario_file.write(captured_scenario(arguments, record, ""));
-  record_file.commit();
-  scenario_file.commit();
+  write_output(record, recording.record, "");
+  write_output(arguments.output, captured_scenario(arguments, record, ""), "");
+  publish_outputs();
   remember_recipe(recipe, record);
   std::fprintf(stderr, "capture: wrote %s and %s\n", arguments.output.c_str(), record.c_str());
 }
@@ -171,8 +167,8 @@ int capture_command(CaptureArguments arguments) {
   if (arguments.measured_steps > 0) {
     const std::string measured =
         measure_script(recipe, record, topology, arguments.gpus, arguments.measured_steps, library);
-    const DeferInterrupts whole;
     write_output(arguments.output, captured_scenario(arguments, record, measured), "");
+    publish_outputs();
   }
   abort_if_interrupted();
   // Start a new InputGuard, so that reading the files just written is not reported as a conflict

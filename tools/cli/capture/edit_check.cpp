@@ -152,7 +152,7 @@ void save_diff(ScriptPatch& patch, const std::string& stem) {
   patch.file = stem + ".patch";
   for (int number = 2; holds_other(patch.file); ++number)
     patch.file = stem + "-" + std::to_string(number) + ".patch";
-  if (!fs::exists(patch.file)) write_output(patch.file, patch.diff, "");
+  if (!fs::exists(patch.file)) write_text_file_atomically(patch.file, patch.diff);
   if (std::error_code gone; fs::equivalent(patch.folder, ".", gone))
     patch.apply_command = {"git apply", pasteable(patch.file)};
   else

@@ -251,6 +251,7 @@ int profile_record(const RecordProfileArguments& arguments) {
   JsonWriter json;
   write_device_profile(json, profile, "the profile " + base);
   if (!file.empty()) write_output(file, json.text());
+  publish_outputs();  // The timings are kept even if the prediction fails.
   const InputGuard reading;
   const std::vector<std::string> with_profile = {"device_profile=" + json.text()};
   const Report after =
@@ -258,7 +259,7 @@ int profile_record(const RecordProfileArguments& arguments) {
   print(arguments.json ? summary_json(machine, review, before, after)
                        : summary_text(machine, review, before, after));
   const auto command = with_profile_flag({"stepcast", "predict", arguments.scenario}, file);
-  std::fputs(profile_command_text(command).c_str(), stderr);
+  print_about_files(profile_command_text(command));
   return 0;
 }
 

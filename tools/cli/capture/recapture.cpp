@@ -1,7 +1,5 @@
 #include "tools/cli/capture/recapture.h"
 
-#include <unistd.h>
-
 #include <algorithm>
 #include <cctype>
 #include <cstdio>
@@ -63,13 +61,13 @@ bool is_reusable(const std::string& file) {
 /// Error, because a search would treat an Error as the failure of one candidate and continue.
 void store(const std::string& file, const Recording& recording, const CaptureRecipe& recipe) {
   const DeferInterrupts whole;
-  const fs::path folder = fs::path(file).parent_path();
   try {
-    if (std::error_code failed; !fs::create_directories(folder, failed) && failed)
-      throw Error(ErrorKind::kIo, folder.string() + ": cannot create: " + failed.message());
-    write_output(file, recording.record, "capture: wrote");
+    FileSet record;
+    record.add_folder(fs::path(file).parent_path());
+    record.add(file, recording.record);
+    record.commit();
+    name_output(file, "capture: wrote");
   } catch (const Error& error) {
-    rmdir(folder.c_str());
     throw Abort(error.kind(), error.what());
   }
   remember_recipe(recipe, file);
