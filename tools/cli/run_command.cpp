@@ -155,10 +155,7 @@ int run_guarded(const Command& command) {
                               {{"option", option.long_name()}}));
   const InputGuard guard;
   const CheckedOutputs outputs(command.options);
-  PendingOutput output;
-  const int exit_code = command.run();
-  output.publish();
-  return exit_code;
+  return command.run();
 }
 
 }  // namespace
@@ -177,9 +174,11 @@ int run_command(int argc, char** argv) {
   for (std::string& word : words) pointers.push_back(word.data());
   const Parsed parsed = parse(kAbout, commands, static_cast<int>(pointers.size()), pointers.data());
   if (parsed.wrong) return refuse(parsed.text, words);
-  if (parsed.command) return run_guarded(*parsed.command);
-  print(parsed.text);
-  return 0;
+  PendingOutput output;
+  if (!parsed.command) print(parsed.text);
+  const int exit_code = parsed.command ? run_guarded(*parsed.command) : 0;
+  output.publish();
+  return exit_code;
 }
 
 }  // namespace stepcast::cli

@@ -29,9 +29,7 @@ void in_order(std::function<void()> print, bool needs_files) {
   pending->texts.push_back({.print = std::move(print), .needs_files = needs_files});
 }
 
-bool has_waiting_output() {
-  return pending != nullptr && !(pending->files.empty() && pending->streams.empty());
-}
+bool has_waiting_output() { return !pending->files.empty() || !pending->streams.empty(); }
 
 /// Returns the path that `option` writes, or "".
 std::string output_of(const Option& option) {
@@ -137,14 +135,13 @@ void print_to(std::FILE* stream, const std::string& text) {
 }
 
 void print_regardless(const std::string& text) {
-  const auto output = [=] { print_to(is_stdout_reserved ? stderr : stdout, text); };
-  pending ? pending->texts.push_back({.print = output, .needs_files = false}) : output();
+  std::FILE* const stream = is_stdout_reserved ? stderr : stdout;
+  pending->texts.push_back({.print = [=] { print_to(stream, text); }, .needs_files = false});
 }
 
 void print(const std::string& text) {
   print_regardless(text);
-  if (pending)
-    pending->texts.back().needs_files = has_waiting_output() || !announced_outputs().empty();
+  pending->texts.back().needs_files = has_waiting_output() || !announced_outputs().empty();
 }
 
 void print_about_files(const std::string& text) {
