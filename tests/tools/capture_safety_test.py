@@ -80,6 +80,17 @@ class Checkpoints(WithOutputsElsewhere):
             self.assertIn("training for real", output)
 
 
+class ClosedPipe(WithOutputsElsewhere):
+    def test_a_capture_is_saved_although_nothing_reads_its_output(self) -> None:
+        (self.folder / "train.py").write_text("print('step ' * 50_000, flush=True)\n" + SMALL_LOOP)
+        reader, writer = os.pipe()
+        os.close(reader)
+        self.addCleanup(os.close, writer)
+        command = [os.environ["STEPCAST_BINARY"], "capture", "--topology", "h100", "-o", self.scenario, "--", PYTHON]
+        done = subprocess.run([*command, "train.py"], cwd=self.folder, env=environment(), stdout=writer, stderr=writer)
+        self.assertEqual((done.returncode, stepcast(self.folder, "predict", self.scenario).returncode), (5, 0))
+
+
 class NoRealTraining(WithOutputsElsewhere):
     def test_programs_without_a_file_are_captured(self) -> None:
         (self.folder / "loop.py").write_text(SMALL_LOOP)
