@@ -93,8 +93,4 @@ void write_text_file_atomically(const std::string& path, std::string_view text) 
   file.commit();
 }
 
-void write_gzip_file(const std::string& path, std::string_view text) {
-  write_text_file_atomically(path, gzipped(text));
-}
-
 }  // namespace stepcast

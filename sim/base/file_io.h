@@ -20,8 +20,8 @@ std::string read_text_file(const std::string& path, std::size_t max_bytes);
 /// one. Throws the errors of that class.
 void write_text_file_atomically(const std::string& path, std::string_view text);
 
-/// The same with `text` compressed as gzip. Equal text gives equal bytes (no time stamp inside).
-void write_gzip_file(const std::string& path, std::string_view text);
+/// Returns `text` compressed as gzip. Equal text gives equal bytes (no time stamp inside).
+std::string gzipped(std::string_view text);
 
 /// Before long work whose result goes to `path`: throws as write_text_file_atomically() will, as
 /// far as that can be told without writing. Nothing is created. Announces `path` as an output of

@@ -75,9 +75,6 @@ class ReplacingFile {
   bool holds_signals_ = false;
 };
 
-/// Returns `text` compressed as gzip. Equal text gives equal bytes.
-std::string gzipped(std::string_view text);
-
 /// If `path` is a pipe, or "-" for standard input, reads it to its end into an unnamed temporary
 /// file, which RegularFile opens in its place until the process ends. Returns whether `path` is
 /// such an input. Throws Error(kIo).

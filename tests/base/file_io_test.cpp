@@ -136,13 +136,13 @@ std::string gunzipped(const std::string& path) {
 TEST_F(FileIo, GzipComesBackAndIsReproducible) {
   std::string text;
   for (int i = 0; i < 200'000; ++i) text += std::to_string(i * 7919L) + ",";
-  write_gzip_file(path("a.gz"), text);
-  write_gzip_file(path("b.gz"), text);
+  write_text_file_atomically(path("a.gz"), gzipped(text));
+  write_text_file_atomically(path("b.gz"), gzipped(text));
   EXPECT_EQ(gunzipped(path("a.gz")), text);
   const std::string bytes = read_file_bytes(path("a.gz"), 1 << 24);
   EXPECT_TRUE(bytes.starts_with("\x1F\x8B"));
   EXPECT_EQ(bytes, read_file_bytes(path("b.gz"), 1 << 24));
-  write_gzip_file(path("empty.gz"), "");
+  write_text_file_atomically(path("empty.gz"), gzipped(""));
   EXPECT_EQ(gunzipped(path("empty.gz")), "");
 }
 

@@ -45,7 +45,7 @@ class InputFileTest : public testing::Test {
 
 TEST_F(InputFileTest, PlainAndCompressedFilesReadAlike) {
   const std::string text = "one\n\nthree";
-  write_gzip_file(folder_.path("lines.gz"), text);
+  write_text_file_atomically(folder_.path("lines.gz"), gzipped(text));
   const std::vector<std::string> expected = {"one", "", "three"};
   EXPECT_EQ(lines_of(folder_.write("lines", text)), expected);
   EXPECT_EQ(lines_of(folder_.path("lines.gz")), expected);
@@ -116,7 +116,7 @@ TEST_F(InputFileTest, WhatCannotBeReadIsNamed) {
   EXPECT_EQ(refusal_of(folder_.path("")).kind(), ErrorKind::kIo);
   EXPECT_EQ(refusal_of(folder_.write("endless", std::string(kMaxLineBytes + 1, 'x'))).kind(),
             ErrorKind::kInput);
-  write_gzip_file(folder_.path("zeros.gz"), std::string(4 << 20, '0'));
+  write_text_file_atomically(folder_.path("zeros.gz"), gzipped(std::string(4 << 20, '0')));
   EXPECT_THROW(InputFile(folder_.path("zeros.gz"), 1 << 20).contents().peek(2 << 20), Error);
 }
 

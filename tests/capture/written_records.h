@@ -40,7 +40,7 @@ inline std::vector<Kernel> kernels_of(const std::string& name, const std::string
 inline Report report_of(const std::string& record, const std::string& topology = "dgx-h100",
                         int gpus = 8) {
   const ScratchFolder folder;
-  write_gzip_file(folder.path("run.gz"), record);
+  write_text_file_atomically(folder.path("run.gz"), gzipped(record));
   const std::string text = R"({"capture": {"file": "run.gz"}, "topology": ")" + topology +
                            R"(", "num_gpus": )" + std::to_string(gpus) + R"(, "stack":
       {"like": "capture", "costs": {"collective_sms": 0, "per_step": "0 s", "speed_variation": 0}}})";

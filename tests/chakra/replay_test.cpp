@@ -74,7 +74,7 @@ TEST(Chakra, ReadsTheBytesOfTheFormatAlsoBehindGzip) {
       "\x1a\x08\x09\x18\x07\x2a\x01\x03\x38\xac\x02\x52\x0e\x0a\x09"
       "comm_size\x48\x80\x01";
   const ScratchFolder folder;
-  write_gzip_file(folder.path("packed"), bytes);
+  write_text_file_atomically(folder.path("packed"), gzipped(bytes));
   for (const std::string& file : {folder.write("plain", bytes), folder.path("packed")}) {
     const ChakraNode node = read_chakra_file(file).at(0);
     EXPECT_EQ(node.id, 9u);

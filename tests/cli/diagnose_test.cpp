@@ -33,7 +33,7 @@ class Diagnose : public testing::Test {
       trace.end_step();
     }
     folder_.write("traces/rank0.json", trace.text(0));
-    write_gzip_file(folder_.path("traces/rank1.json.gz"), trace.text(1));
+    write_text_file_atomically(folder_.path("traces/rank1.json.gz"), gzipped(trace.text(1)));
     folder_.write("plain/rank0.json", trace.text(0));
     folder_.write("plain/" + std::string(120, 'r') + "1.json", trace.text(1));
     folder_.write("run.json", scenario_with(R"("stack": "torchtitan")"));

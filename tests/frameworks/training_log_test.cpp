@@ -85,7 +85,8 @@ TEST(MegatronLog, LabelsColorsCopiesAndACutLineChangeNothing) {
       text += label + iteration_line(step, 1250);
   const std::string last = iteration_line(21, 99999);
   const ScratchFolder folder;
-  write_gzip_file(folder.path("log.gz"), text + last.substr(0, last.find("999") + 2));
+  write_text_file_atomically(folder.path("log.gz"),
+                             gzipped(text + last.substr(0, last.find("999") + 2)));
   const TrainingLog log = read_training_log(folder.path("log.gz"));
   EXPECT_EQ(log.times->series.at(0).rows.back().count, 20);
   EXPECT_EQ(steps_of(log).median, 1.25);

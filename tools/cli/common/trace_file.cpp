@@ -1,6 +1,6 @@
 #include "tools/cli/common/trace_file.h"
 
-#include "sim/base/file_pieces.h"
+#include "sim/base/file_io.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
 #include "sim/base/text/file_extension.h"
