@@ -357,7 +357,14 @@ class OneOutput(FolderCase):
 
     def test_a_late_error_replaces_no_file(self) -> None:
         self.shell("echo mine > lab-nccl-ib.json")
-        self.assertEqual((self.changes(FIT + "inter_efficiency -o lab.json", 2), self.done.stdout), (set(), ""))
+        self.assertEqual(self.changes(FIT + "inter_efficiency -o lab.json", 2), set())
+        self.assertIn("inter_efficiency", self.done.stdout)
+
+    def test_the_results_of_long_work_are_printed_if_a_file_fails(self) -> None:
+        for line, flag in (("search job.json", "--csv"), ("search job.json --json", "--output"),
+                           ("search job.json --tokens 1M --gpus 2 --offers quotes.csv", "--report")):
+            done = self.shell(f"$S {line} {flag} out", preexec_fn=limit(resource.RLIMIT_FSIZE, 10))
+            self.assertEqual((done.returncode, done.stdout), (5, self.shell(f"$S {line}").stdout), line)
 
     def test_a_stream_that_fails_loses_no_other_output(self) -> None:
         self.assertEqual(self.changes("predict job.json --csv - --report /dev/fd/3 -o new 3> page > /dev/full", 5),

@@ -50,12 +50,12 @@ void add_worker(Options& options, std::function<int()>& run);
 // files, as a set, and then the text. If it throws, no file is replaced (common/output.h).
 
 /// Prints the command's answer: on standard output, or on standard error if one of its files goes
-/// to standard output. If the command has files and they are not written, the answer is dropped.
+/// to standard output. The answer is dropped only if files that were staged before it are not
+/// written, since it may name them. Print the results of long work before staging any file.
 void print(const std::string& text);
 
-/// Like print(), for the results of long work. They are printed even if the files are not written,
-/// so `text` must name no file.
-void print_regardless(const std::string& text);
+/// Like print(), for an answer that names a file which is staged later.
+void print_if_written(const std::string& text);
 
 /// Writes an output file, and names it on standard error after `label`; with an empty label, the
 /// caller names it. "-" is standard output. Throws the errors of ReplacingFile

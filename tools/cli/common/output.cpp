@@ -134,14 +134,14 @@ void print_to(std::FILE* stream, const std::string& text) {
   throw Error(ErrorKind::kIo, std::string("standard output: ") + std::strerror(errno));
 }
 
-void print_regardless(const std::string& text) {
+void print_if_written(const std::string& text) {
   std::FILE* const stream = is_stdout_reserved ? stderr : stdout;
-  pending->texts.push_back({.print = [=] { print_to(stream, text); }, .needs_files = false});
+  pending->texts.push_back({.print = [=] { print_to(stream, text); }, .needs_files = true});
 }
 
 void print(const std::string& text) {
-  print_regardless(text);
-  pending->texts.back().needs_files = has_waiting_output() || !announced_outputs().empty();
+  print_if_written(text);
+  pending->texts.back().needs_files = has_waiting_output();
 }
 
 void print_about_files(const std::string& text) {

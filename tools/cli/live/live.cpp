@@ -137,7 +137,7 @@ std::optional<Error> put_out(const LiveArguments& arguments, const LiveRun& run)
       attempt([&] { throw Error(ErrorKind::kIo, why); });
   if (!first && is_existing_file(arguments.training.save) && run.outcome.ranks.front().has_saved)
     name_output(arguments.training.save, "checkpoint:");
-  attempt([&] { print_regardless(arguments.json ? live_json(run) : live_table(run)); });
+  attempt([&] { print(arguments.json ? live_json(run) : live_table(run)); });
   return first;
 }
 

@@ -103,7 +103,7 @@ int methods_command(const MethodsArguments& arguments) {
                        std::to_string(arguments.seed);
   curves.predicted_for = asked.model.name + " on " + std::to_string(asked.num_gpus) + " x " +
                          asked.topology.device.name;
-  print_regardless(arguments.json ? methods_json(curves) : methods_table(curves));
+  print(arguments.json ? methods_json(curves) : methods_table(curves));
   if (!arguments.csv.empty()) write_output(arguments.csv, methods_csv(curves));
   if (!arguments.svg.empty()) write_output(arguments.svg, methods_svg(curves));
   if (!arguments.page.empty()) write_output(arguments.page, methods_page(curves));

@@ -311,9 +311,9 @@ int measure(ProfileArguments arguments, const Options& options) {
     not_written = std::current_exception();
     use.predict_command.clear();
   }
-  print_regardless(arguments.json ? profile_json(device, run, fitted, use)
-                                  : speeds_table(device, run.timed, library) + "\n" +
-                                        profile_table(device, run, fitted) + use_text(use));
+  print(arguments.json ? profile_json(device, run, fitted, use)
+                       : speeds_table(device, run.timed, library) + "\n" +
+                             profile_table(device, run, fitted) + use_text(use));
   if (not_written) std::rethrow_exception(not_written);
   raise_if_broken(arguments, run);
   return 0;

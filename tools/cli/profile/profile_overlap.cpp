@@ -144,17 +144,18 @@ int measure_overlap_command(const OverlapArguments& arguments, const GpuChoice& 
   const OverlapRun run =
       measure_overlap(gpu.device(), gpu.watch(), gpu.time(), sms_of(arguments.channels), options);
   for (const Note& note : run.notes) std::fprintf(stderr, "%s\n", note.text.c_str());
-  if (!output.json) print_regardless(table(run, facts));
+  // What was measured is printed, whatever becomes of the rest.
+  if (!output.json) print(table(run, facts));
   try {
     if (!run.broken.empty()) throw Error(ErrorKind::kLiveRank, run.broken);
     for (const std::string& line : set_slowdowns(run, facts.num_sms, arguments.channels, stack))
       std::fprintf(stderr, "%s\n", line.c_str());
   } catch (const Error&) {
-    if (output.json) print_regardless(document(run, facts, nullptr, arguments.channels));
+    if (output.json) print(document(run, facts, nullptr, arguments.channels));
     throw;
   }
-  print_regardless(output.json ? document(run, facts, &stack, arguments.channels)
-                               : slowdowns(stack, arguments.channels));
+  print(output.json ? document(run, facts, &stack, arguments.channels)
+                    : slowdowns(stack, arguments.channels));
   if (!output.output.empty()) write_stack(arguments, output.output, stack, facts, library);
   return 0;
 }

@@ -273,10 +273,10 @@ std::size_t SearchArguments::selected_row(std::size_t recommended, std::size_t r
 void SearchArguments::print_answer(Document document, std::optional<std::size_t> selected,
                                    const Workload& asked, const Scenario* trainer,
                                    bool is_brief) const {
+  const bool is_saved = selected && !output.empty() && output != "-";
   if (selected) {
     const bool launches = asked.kind() == WorkloadKind::kRl || script.can_export(asked, trainer);
     const std::string name = "row " + std::to_string(*selected + 1);
-    const bool is_saved = !output.empty() && output != "-";
     std::vector<std::string> words =
         typed_command("search", *declared, {kOutputGroup, kLaunchGroup});
     // Repeat --top and --variants in the suggested command, so that its result rows are numbered
@@ -295,7 +295,8 @@ void SearchArguments::print_answer(Document document, std::optional<std::size_t>
                   ", --verbose for all rows, --report FILE");
   }
   const bool asks_for_rows = declared->is_given("--top") || variants;
-  print(asks_for_rows ? to_text(document) : answer_text(document, asked.source().notes));
+  (is_saved ? print_if_written : print)(
+      asks_for_rows ? to_text(document) : answer_text(document, asked.source().notes));
 }
 
 void SearchArguments::write_selected(const Workload& job,

@@ -39,7 +39,7 @@ void report(const Study& study, const std::vector<StudyAnswer>& answers, bool js
                                 "; for current predictions, give --store a new file",
                             {{"count", std::to_string(count)}, {"version", version}}));
   }
-  print_regardless(json ? study_json(study, answers) : study_table(study, answers));
+  print(json ? study_json(study, answers) : study_table(study, answers));
   if (!csv.empty()) write_output(csv, study_csv(study, answers));
   publish_outputs();
   const auto failed = std::ranges::count_if(
