@@ -366,6 +366,11 @@ class OneOutput(FolderCase):
             done = self.shell(f"$S {line} {flag} out", preexec_fn=limit(resource.RLIMIT_FSIZE, 10))
             self.assertEqual((done.returncode, done.stdout), (5, self.shell(f"$S {line}").stdout), line)
 
+    def test_a_plan_without_a_script_is_shown_and_saved(self) -> None:
+        line = "predict job.json --pp 2 --set plan.schedule=zb-h2 --launch -o best --csv rows"
+        self.assertEqual(self.changes(line, 6), {"best", "rows"})
+        self.assertIn("per step", self.done.stderr)
+
     def test_a_stream_that_fails_loses_no_other_output(self) -> None:
         self.assertEqual(self.changes("predict job.json --csv - --report /dev/fd/3 -o new 3> page > /dev/full", 5),
                          {"page", "new"})

@@ -93,7 +93,9 @@ std::string saved_scenario(const ScenarioSource& source, const Library& library)
 void OutputArguments::save(const Workload& job, const LaunchOptions& launch_options) const {
   if (!output.empty() || !quote.empty()) script.warn_if_weights_are_not_saved(job);
   if (!output.empty()) write_output(output, saved_scenario(job.source(), job.library()));
-  if (launch) write_output("-", job.launch_script(launch_options));
+  if (!launch) return;
+  publish_outputs();  // The results are kept even if the selected plan has no script.
+  write_output("-", job.launch_script(launch_options));
 }
 
 void OutputArguments::write_step(const Prediction& prediction) const {
