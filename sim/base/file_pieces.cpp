@@ -184,7 +184,10 @@ void ReplacingFile::replace(bool keeps_old) {
   if (is_copied_ && !copy_in_place(file_, target_)) fail(path_, "cannot write", errno);
   if (is_copied_ || target_.empty()) return;
   const char *const from = temporary_.c_str(), *const to = target_.c_str();
-  is_exchanged_ = keeps_old && ::renameat2(AT_FDCWD, from, AT_FDCWD, to, RENAME_EXCHANGE) == 0;
+  // Unlike a rename, an exchange would move a folder that has taken the name since the check.
+  std::error_code failed;
+  is_exchanged_ = keeps_old && std::filesystem::is_regular_file(target_, failed) &&
+                  ::renameat2(AT_FDCWD, from, AT_FDCWD, to, RENAME_EXCHANGE) == 0;
   if (is_exchanged_) return;
   const bool is_absent = ::access(to, F_OK) != 0;
   if (::rename(from, to) != 0) fail(path_, "cannot replace", errno);

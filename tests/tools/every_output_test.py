@@ -371,6 +371,10 @@ class OneOutput(FolderCase):
         self.assertEqual(self.changes(line, 6), {"best", "rows"})
         self.assertIn("per step", self.done.stderr)
 
+    def test_a_file_does_not_displace_the_folder_of_another_output(self) -> None:
+        self.assertEqual(self.changes("predict job.json --trace run --tensorboard run/events", 5), set())
+        self.assertEqual([*self.folder.glob(".stepcast*"), *self.folder.glob("run")], [])
+
     def test_a_stream_that_fails_loses_no_other_output(self) -> None:
         self.assertEqual(self.changes("predict job.json --csv - --report /dev/fd/3 -o new 3> page > /dev/full", 5),
                          {"page", "new"})
