@@ -3,6 +3,7 @@ machine, and these tests need no PyTorch."""
 import contextlib
 import os
 import select
+import shutil
 import socket
 import subprocess
 import unittest
@@ -136,13 +137,41 @@ print("all reached", len(if_nameindex()) > 0)"""
                 self.assertIn("all reached True", output)
                 self.assertNotIn("blocked", output)
 
-    @unittest.skipUnless(CAN_MOUNT, "it needs root and namespaces")
-    def test_another_machine_is_named(self) -> None:
+    @unittest.skipUnless(CAN_MOUNT and shutil.which("ip"), "it needs root, namespaces and iproute2")
+    def test_another_machine_is_not_reached_but_names_and_routes_are_known(self) -> None:
         self.make_project()
-        # In an empty network namespace, nothing can leave this machine even if the guard fails.
-        output = self.output("bash", "-c", "echo > /dev/tcp/192.0.2.1/443; echo > /dev/udp/127.0.0.11/53",
-                             caller=("unshare", "--net"))
-        self.assertIn("has blocked access to 192.0.2.1 port 443, a name server.", output)
+        (self.home / "resolv.conf").write_text("nameserver 127.0.0.11\n")
+        # In a new network namespace, nothing can leave this machine even if the guard fails.
+        setup = """mount --bind ~/resolv.conf /etc/resolv.conf; ip link set lo up; ip address add 192.0.2.7/32 dev lo
+            ip route add default dev lo src 192.0.2.7; exec "$@" """
+        own_address = python("AF_INET", "SOCK_DGRAM", ("192.0.2.1", 80),
+                             "s.connect(a); print(s.getsockname()[0]); s.send(b'x')")
+        script = f"""{own_address}; echo > /dev/udp/127.0.0.11/53 && echo looked up
+            echo > /dev/tcp/192.0.2.1/443; echo > /dev/udp/192.0.2.1/443"""
+        output = self.output("bash", "-c", script, caller=("unshare", "--net", "--mount", "sh", "-ec", setup, "sh"))
+        self.assertRegex(output, r"(?s)\n192.0.2.7\n.*BrokenPipe.*looked up\n.*has blocked access to 192.0.2.1 port 443\.")
+
+    def test_no_network_gives_the_command_its_own_ports(self) -> None:
+        command = python("AF_INET", "SOCK_STREAM", self.tcp_server()[0].getsockname(), "s.bind(a); print('bound')")
+        for setting in self.settings(("overlay",)):
+            with setting:
+                self.make_project()
+                self.assertIn("bound\n", self.output("sh", "-c", command, flags=("--no-network",)))
+
+    def test_a_port_that_the_command_has_closed_is_no_longer_its_own(self) -> None:
+        self.make_project()
+        program = """import socket, time
+with socket.create_server(("127.0.0.1", 0)) as server:
+    socket.create_connection(address := server.getsockname())
+print("port", address[1], flush=True)
+while socket.socket().connect_ex(address) == 111:
+    time.sleep(0.1)"""
+        process = self.start(PYTHON, "-c", program)
+        assert process.stdout
+        port = next(int(line.split()[1]) for line in process.stdout if line.startswith("port"))
+        with socket.create_server(("127.0.0.1", port)) as server:
+            self.assertIn(f"blocked access to 127.0.0.1 port {port}", process.communicate()[0])
+            self.assertFalse(has_request(server))
 
     def test_inherited_sockets_and_pipes_receive_nothing(self) -> None:
         for flags, expected in ((), b""), (("--allow-network",), b"ab"):

@@ -152,6 +152,9 @@ STEPCAST_WRAP(ssize_t, sendto,
 
 STEPCAST_WRAP(ssize_t, sendmsg, (int socket, const msghdr* message, int flags)) {
   if (message == nullptr) return failure(EFAULT);
+  // A message without an address needs no guard, whose delay would bias the timing of collectives.
+  if (message->msg_name == nullptr)
+    return syscall(SYS_sendmsg, kernel::own(socket), message, flags);
   return reaching(socket, static_cast<const sockaddr*>(message->msg_name), message->msg_namelen,
                   [&](const sockaddr* real, socklen_t real_size) {
                     msghdr copy = *message;

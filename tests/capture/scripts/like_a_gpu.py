@@ -187,6 +187,7 @@ def check_hub():
     hub.HfApi, hub.create_repo = type("HfApi", (), dict.fromkeys(names, lambda: "sent")), None
     trackers._without_uploads(hub)
     assert [getattr(hub.HfApi, name)() for name in names[1:]] == [None, None, "sent"]
+    assert hub.HfApi.preupload_lfs_files(run_as_future=True).done()
 
 
 def check_trackers():

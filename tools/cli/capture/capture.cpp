@@ -102,6 +102,8 @@ CaptureRecipe recipe_of(CaptureArguments& arguments, const Library& library) {
                                          " was not captured by this user on this machine, so its "
                                          "command is not known; give the command instead");
     recipe.command = known->command;
+    // Each capture that the user starts needs their consent to a risk.
+    if (recipe.command.reach == Reach::kEverything) recipe.command.reach = Reach::kHub;
     recipe.stand_ins.insert(recipe.stand_ins.begin(), known->stand_ins.begin(),
                             known->stand_ins.end());
     recipe.force |= known->force;
@@ -114,7 +116,7 @@ CaptureRecipe recipe_of(CaptureArguments& arguments, const Library& library) {
   }
   if (arguments.closes_network) recipe.command.reach = Reach::kNothing;
   if (arguments.opens_network) recipe.command.reach = Reach::kEverything;
-  recipe.command.accepts_weak_isolation |= arguments.accepts_weak_isolation;
+  recipe.command.accepts_weak_isolation = arguments.accepts_weak_isolation;
   return recipe;
 }
 

@@ -58,9 +58,10 @@ std::vector<sock_filter> call_filter(bool redirects, bool guards) {
     add(SYS_truncate, end_with(SECCOMP_RET_ERRNO | EACCES));
   }
   if (guards) {
-    for (const int call : {SYS_connect, SYS_sendmsg, SYS_sendmmsg}) add(call, suspend);
+    for (const int call : {SYS_connect, SYS_sendmmsg}) add(call, suspend);
+    suspend_unless(SYS_sendmsg, 1, preload::kernel::kOwnCall);
     suspend_unless(SYS_sendto, 10, 0);  // An address of size 0 names no peer.
-    for (const int call : {SYS_kill, SYS_pidfd_send_signal})
+    for (const int call : {SYS_kill, SYS_rt_sigqueueinfo, SYS_pidfd_send_signal})
       suspend_unless(call, 2, 0);     // Signal 0 only tests whether a process exists.
     add(SYS_io_uring_setup, absent);  // A ring connects without a system call.
   }
@@ -118,8 +119,10 @@ void DirectCalls::answer_one() const {
   seccomp_notif_resp response{.id = call.id, .val = 0, .error = 0, .flags = 0};
   if (std::ranges::count(kFileCalls, call.data.nr) > 0)
     redirect_(&call, &response);
-  else if (response.error = -guard_.error_for(call); response.error == 0)
+  else if (const int error = guard_.error_for(call, listener_); error == 0)
     response.flags = SECCOMP_USER_NOTIF_FLAG_CONTINUE;
+  else if (error != Guard::kPerformed)
+    response.error = -error;
   ioctl(listener_, SECCOMP_IOCTL_NOTIF_SEND, &response);
 }
 

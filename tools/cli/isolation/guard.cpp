@@ -4,6 +4,7 @@
 #include <ifaddrs.h>
 #include <linux/openat2.h>
 #include <netdb.h>
+#include <sys/ioctl.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/un.h>
@@ -26,9 +27,11 @@ namespace {
 /// The name that the recorder gives a thread while it sends a read-only request to the Hub.
 constexpr std::string_view kHubThread = "stepcast-hub";
 
-/// Sockets that store nothing: the C library's lookup of users and groups, and NVIDIA's driver.
+/// Sockets that store nothing: the C library's lookup of users, groups and hosts, and NVIDIA's
+/// driver.
 constexpr std::string_view kHarmlessSockets =
-    "*/run/nscd/socket */run/nslcd/socket /run/systemd/userdb/* /var/lib/sss/pipes/nss "
+    "*/run/nscd/socket */run/nslcd/socket /run/systemd/userdb/* "
+    "/run/systemd/resolve/io.systemd.Resolve /var/lib/sss/pipes/nss "
     "*/winbindd/pipe */run/nvidia-* */nvidia-mps/*";
 
 struct HostAndPort {
@@ -58,7 +61,7 @@ bool is_this_machine(const std::string& host) {
   return is_found;
 }
 
-/// Returns the rows of a table in /proc, split at spaces.
+/// Returns the rows of a table, as in /proc, split at spaces.
 std::vector<std::vector<std::string>> proc_table(const std::string& file) {
   std::vector<std::vector<std::string>> rows;
   std::ifstream table(file);
@@ -66,14 +69,31 @@ std::vector<std::vector<std::string>> proc_table(const std::string& file) {
   return rows;
 }
 
+bool is_name_server(const HostAndPort& peer) {
+  constexpr int kDnsPort = 53;
+  return peer.port == kDnsPort &&
+         std::ranges::any_of(proc_table("/etc/resolv.conf"), [&](const auto& row) {
+           return row.size() >= 2 && row[0] == "nameserver" && row[1] == peer.host;
+         });
+}
+
+/// Returns the inode of the socket to which a link in /proc/PID/fd leads, or "" for another file.
+std::string socket_inode(const std::filesystem::path& link) {
+  std::error_code failed;
+  const auto words = split_at(std::filesystem::read_symlink(link, failed).string(), "[]");
+  return words.size() == 2 && words[0] == "socket:" ? words[1] : "";
+}
+
 }  // namespace
 
 /// The thread whose system call is suspended.
 class Guard::Caller {
  public:
-  explicit Caller(const seccomp_notif& call)
+  Caller(const seccomp_notif& call, int listener)
       : folder("/proc/" + std::to_string(call.pid)),
-        descriptor(std::to_string(static_cast<int>(call.data.args[0]))) {}
+        descriptor(std::to_string(static_cast<int>(call.data.args[0]))),
+        call_(call),
+        listener_(listener) {}
 
   /// Copies `size` bytes from the thread's memory, and returns whether that was possible.
   bool read(std::uint64_t pointer, void* into, std::size_t size) const {
@@ -117,16 +137,38 @@ class Guard::Caller {
         preload::kernel::call(SYS_openat2, root.number(), full.c_str(), &how, sizeof how));
   }
 
+  /// Performs a suspended connect() of a UDP socket, by replacing that socket with one that cannot
+  /// send. Returns false for another call, and before Linux 5.9.
+  bool connect_without_sending(const sockaddr_storage& address) const {
+    const Descriptor mute(socket(address.ss_family, SOCK_DGRAM | SOCK_CLOEXEC, 0));
+    const seccomp_notif_addfd replacement{.id = call_.id,
+                                          .flags = SECCOMP_ADDFD_FLAG_SETFD,
+                                          .srcfd = static_cast<unsigned>(mute.number()),
+                                          .newfd = static_cast<unsigned>(call_.data.args[0]),
+                                          .newfd_flags = O_CLOEXEC};
+    return call_.data.nr == SYS_connect &&
+           connect(mute.number(), reinterpret_cast<const sockaddr*>(&address), sizeof address) ==
+               0 &&
+           shutdown(mute.number(), SHUT_WR) == 0 &&
+           ioctl(listener_, SECCOMP_IOCTL_NOTIF_ADDFD, &replacement) >= 0;
+  }
+
   const std::string folder, descriptor;
+
+ private:
+  const seccomp_notif& call_;
+  const int listener_;
 };
 
-int Guard::error_for(const seccomp_notif& call) {
-  const Caller caller(call);
+int Guard::error_for(const seccomp_notif& call, int listener) {
+  const Caller caller(call, listener);
   const auto& arguments = call.data.args;
   int error = 0;
-  if (call.data.nr == SYS_kill || call.data.nr == SYS_pidfd_send_signal) {
-    error = error_for_signal(call.data.nr == SYS_kill ? static_cast<pid_t>(arguments[0])
-                                                      : caller.process_of_descriptor());
+  has_blocked_call_ = false;
+  if (call.data.nr == SYS_kill || call.data.nr == SYS_rt_sigqueueinfo) {
+    error = error_for_signal(static_cast<pid_t>(arguments[0]));
+  } else if (call.data.nr == SYS_pidfd_send_signal) {
+    error = error_for_signal(caller.process_of_descriptor());
   } else if (reach_ == Reach::kHub && caller.name() == kHubThread) {
     seconds_with_retries_.clear();
   } else if (call.data.nr == SYS_connect) {
@@ -143,7 +185,7 @@ int Guard::error_for(const seccomp_notif& call) {
                   : block("an unknown address", EPERM);
     }
   }
-  if (error != 0 && !blocked_.empty()) check_progress(static_cast<pid_t>(call.pid));
+  if (has_blocked_call_) check_progress(static_cast<pid_t>(call.pid));
   return error;
 }
 
@@ -178,41 +220,47 @@ int Guard::error_for_address(const Caller& caller, std::uint64_t pointer, std::s
     if (row.size() <= kName ||
         !std::equal(row.begin() + kName, row.end(), words.begin(), words.end()))
       continue;
-    if (are_own_sockets({row[kInode]})) return 0;
+    if (is_own_socket(row[kInode])) return 0;
     is_bound = true;
   }
   return is_bound ? block("the socket " + name, ECONNREFUSED) : ECONNREFUSED;
 }
 
 int Guard::error_for_port(const Caller& caller, const sockaddr_storage& address) {
-  constexpr int kDnsPort = 53;
-  const auto [host, port] = host_and_port(reinterpret_cast<const sockaddr*>(&address));
+  const HostAndPort peer = host_and_port(reinterpret_cast<const sockaddr*>(&address));
   const std::string protocol = caller.protocol();
-  const std::string peer = port == kDnsPort ? "a name server"
-                           : host.empty()   ? "a peer over " + protocol
-                                            : host + " port " + std::to_string(port);
-  if (port == kDnsPort || !is_listed(protocol, "TCP* UDP UDPv6") || !is_this_machine(host))
-    return block(peer, ENETUNREACH);
+  const bool is_tcp = protocol.starts_with("TCP");
+  if (!is_tcp && !is_listed(protocol, "UDP UDPv6"))
+    return block("a peer over " + protocol, ENETUNREACH);
+  if (reach_ == Reach::kHub && is_name_server(peer)) return 0;
+  const std::string name = peer.host + " port " + std::to_string(peer.port);
+  // Scripts find their own address by connecting a UDP socket to any other machine.
+  if (!is_this_machine(peer.host))
+    return !is_tcp && caller.connect_without_sending(address) ? kPerformed
+                                                              : block(name, ENETUNREACH);
+  // Reading the kernel's tables takes milliseconds, so remember a server while it stays open.
+  std::string& known = own_servers_[{is_tcp, peer.port}];
+  if (!known.empty() && socket_inode(own_sockets_.at(known)) == known) return 0;
+  known.clear();
   constexpr std::size_t kAddress = 1, kState = 3, kInode = 9;
   constexpr std::string_view kListening = "0A";
-  const bool is_tcp = protocol.starts_with("TCP");
-  std::set<std::string> servers;
+  std::string server;
   for (const char* const version : {"", "6"})
     for (const auto& row : proc_table(caller.folder + (is_tcp ? "/net/tcp" : "/net/udp") + version))
-      if (row.at(kAddress).ends_with(printed(":%04X", port)) &&
-          (!is_tcp || row.at(kState) == kListening))
-        servers.insert(row.at(kInode));
+      if (row.at(kAddress).ends_with(printed(":%04X", peer.port)) &&
+          (!is_tcp || row.at(kState) == kListening) && !is_own_socket(server = row.at(kInode)))
+        return block(name, ENETUNREACH);
+  known = server;
   // Even a port without a server stays closed, since a firewall rule may forward it.
-  if (servers.empty()) return ECONNREFUSED;
-  return are_own_sockets(servers) ? 0 : block(peer, ENETUNREACH);
+  return known.empty() ? ECONNREFUSED : 0;
 }
 
 int Guard::error_for_path(const Caller& caller, const std::string& path) {
   const Descriptor found = caller.find(path);
   if (!found.is_open()) return errno == ENOENT ? ENOENT : block("the socket " + path, ECONNREFUSED);
   preload::Path real;
-  struct stat inside {
-  }, outside{};
+  struct stat inside {};
+  struct stat outside {};
   if (!preload::kernel::path_of(found.number(), real) || fstat(found.number(), &inside) != 0)
     return errno;
   // The command's own sockets are in a scratch folder, or on an overlay that only it sees. An
@@ -226,19 +274,18 @@ int Guard::error_for_path(const Caller& caller, const std::string& path) {
              : 0;
 }
 
-bool Guard::are_own_sockets(const std::set<std::string>& inodes) {
-  if (std::ranges::includes(own_sockets_, inodes)) return true;
+bool Guard::is_own_socket(const std::string& inode) {
+  if (own_sockets_.contains(inode)) return true;
   std::error_code failed;
   for (const Process& process : descendants())
     for (std::filesystem::directory_iterator entry(printed("/proc/%d/fd", process.id), failed), end;
          entry != end; entry.increment(failed))
-      if (const auto link = split_at(std::filesystem::read_symlink(*entry, failed).string(), "[]");
-          link.size() == 2 && link[0] == "socket:")
-        own_sockets_.insert(link[1]);
-  return std::ranges::includes(own_sockets_, inodes);
+      own_sockets_.emplace(socket_inode(*entry), *entry);
+  return own_sockets_.contains(inode);
 }
 
 int Guard::block(const std::string& peer, int error) {
+  has_blocked_call_ = true;
   if (blocked_.insert(peer).second)
     std::ofstream(scratch_ / kBlockedFile, std::ios::app) << peer << '\0';
   return error;

@@ -9,6 +9,7 @@
 #include <chrono>
 #include <cstdint>
 #include <filesystem>
+#include <map>
 #include <set>
 #include <string>
 
@@ -32,9 +33,10 @@ class Guard {
 
   bool is_active() const { return reach_ != Reach::kEverything; }
 
-  /// Returns the errno value with which a suspended call that connects, sends or signals must fail,
-  /// or 0 if the call may run.
-  int error_for(const seccomp_notif& call);
+  /// Judges a call that connects, sends or signals, which the descriptor `listener` has received.
+  /// Returns 0 if it may run, kPerformed, or the errno value with which it must fail.
+  int error_for(const seccomp_notif& call, int listener);
+  static constexpr int kPerformed = -1;
 
   /// Adds `peer` to kBlockedFile, and returns `error`.
   int block(const std::string& peer, int error);
@@ -49,12 +51,17 @@ class Guard {
   int error_for_address(const Caller& caller, std::uint64_t pointer, std::size_t size);
   int error_for_port(const Caller& caller, const sockaddr_storage& address);
   int error_for_path(const Caller& caller, const std::string& path);
-  bool are_own_sockets(const std::set<std::string>& inodes);
+  bool is_own_socket(const std::string& inode);
   void check_progress(pid_t blocked_thread);
 
   const Reach reach_;
   const std::filesystem::path scratch_;
-  std::set<std::string> blocked_, own_sockets_;
+  std::set<std::string> blocked_;
+  bool has_blocked_call_ = false;  ///< whether block() was called for the current call
+  /// Maps the inode of each socket of the command to a descriptor's link in /proc.
+  std::map<std::string, std::filesystem::path> own_sockets_;
+  /// Maps (is TCP, port) to the inode of the command's server.
+  std::map<std::pair<bool, int>, std::string> own_servers_;
   /// The start of the period over which progress is judged, and the command's CPU time by then.
   std::chrono::steady_clock::time_point period_start_;
   double cpu_seconds_ = 0;

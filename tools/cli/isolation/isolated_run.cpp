@@ -45,8 +45,9 @@ void announce(const std::string& introduction, Mechanism mechanism, Reach reach,
   const std::string protection =
       " " + protection_text(mechanism) +
       (reach == Reach::kEverything ? " The network is open, so it can change remote data."
-       : reach == Reach::kHub      ? " The network is closed, except for downloads from the Hub."
-                                   : " The network is closed.") +
+       : reach == Reach::kHub
+           ? " The network is closed, except for downloads from the Hub; --allow-network opens it."
+           : " The network is closed.") +
       (obstacle.empty() ? "" : "\nisolation: overlays are not used, because " + obstacle);
   const bool is_news = std::exchange(announced, protection) != protection;
   if (introduction.empty() && !is_news) return;
@@ -72,7 +73,10 @@ std::vector<std::string> paths_in(const std::filesystem::path& list) {
 /// Returns the first peers that the guard has blocked as a phrase, or "" if there are none.
 std::string blocked_peers(const Scratch& scratch) {
   constexpr std::size_t kMaxNamed = 3;
-  const std::vector<std::string> peers = paths_in(scratch.folder() / kBlockedFile);
+  std::vector<std::string> peers;
+  std::ifstream file(scratch.folder() / kBlockedFile);
+  for (std::string peer; peers.size() <= kMaxNamed && std::getline(file, peer, '\0');)
+    peers.push_back(peer);
   std::string text;
   for (std::size_t i = 0; i < std::min(peers.size(), kMaxNamed); ++i)
     text += (i > 0 ? ", " : "") + peers[i];
@@ -150,7 +154,7 @@ class Attempt {
       try {
         if (!command.folder.empty()) std::filesystem::current_path(command.folder);
         const std::vector<InheritedDescriptor> inherited = inherited_descriptors();
-        enter(mechanism, scratch);
+        enter(mechanism, scratch, reach == Reach::kNothing);
         isolate_descriptors(inherited, scratch.folder(), reach != Reach::kEverything);
       } catch (const MountInTheWay& error) {
         report_failure(setup.writer, kMountMark + std::string(error.what()));
@@ -174,6 +178,7 @@ class Attempt {
     pollfd waited[] = {{output_.reader.number(), POLLIN, 0}, {outcome_pipe_.number(), POLLIN, 0}};
     while (!was_interrupted() && !outcome_.ends_with('\n') && !processes_->has_ended() &&
            refused_path().empty() && !(is_disk_full_ = scratch_.is_disk_full())) {
+      name_blocked_peers();
       if (poll(waited, std::size(waited), kMillisecondsBetweenChecks) <= 0) continue;
       if (waited[0].revents != 0 && !relay()) waited[0].fd = -1;
       outcome_ += read_some(outcome_pipe_);
@@ -183,6 +188,7 @@ class Attempt {
     while (refused_path().empty() && relay()) continue;
     outcome_ += read_some(outcome_pipe_);
     if (!last_output_.empty() && !last_output_.ends_with('\n')) take_output("\n");
+    name_blocked_peers();
     return {.code = code,
             .outcome = outcome_.substr(0, outcome_.find('\n') + 1),
             .withheld_output = is_quiet_ ? last_output_ : ""};
@@ -214,6 +220,12 @@ class Attempt {
     return !bytes.empty();
   }
 
+  void name_blocked_peers() {
+    const std::string peers = blocked_peers(scratch_);
+    if (std::exchange(named_peers_, peers) != peers)
+      take_output("isolation: blocked access to " + peers + "\n");
+  }
+
   /// Keeps the end of the output, and copies `bytes` to standard error unless the command is quiet.
   void take_output(const std::string& bytes) {
     constexpr std::size_t kKeptBytes = std::size_t{64} << 10;
@@ -226,7 +238,7 @@ class Attempt {
   Pipe output_;
   Descriptor outcome_pipe_{-1};
   std::optional<ProcessTree> processes_;
-  std::string setup_failure_, outcome_, last_output_;
+  std::string setup_failure_, outcome_, last_output_, named_peers_;
   bool is_disk_full_ = false;
 };
 
@@ -283,8 +295,6 @@ Ending IsolatedRun::run(const UserCommand& command, const std::string& introduct
                       "which it can change and delete data there";
       if (std::filesystem::exists(scratch_.folder() / kStalledFile))
         fail(ending, ErrorKind::kInput, "the command only waits and retries, so it was stopped");
-      if (!command.is_quiet)
-        std::fprintf(stderr, "isolation: blocked access to %s\n", peers.c_str());
     }
     if (ending.outcome.empty() && (ending.code == kNotExecutable || ending.code == kNotFound))
       throw Error(ErrorKind::kIo, "cannot start " + command.words.front() +

@@ -72,7 +72,7 @@ std::string protection_text(Mechanism mechanism) {
               : "), and the kernel protects your files.");
 }
 
-void enter(Mechanism mechanism, const Scratch& scratch) {
+void enter(Mechanism mechanism, const Scratch& scratch, bool hides_network) {
   // Forbid new privileges: sudo would run a program without the preloaded library. Landlock also
   // requires this setting.
   checked(prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0), "cannot give up privileges");
@@ -83,6 +83,7 @@ void enter(Mechanism mechanism, const Scratch& scratch) {
   std::vector<std::filesystem::path> writable;
   if (has_mounts(mechanism))
     writable = enter_read_only_mounts(scratch, mechanism == Mechanism::kOverlay, has_landlock);
+  if (hides_network && has_mounts(mechanism)) close_network();
   writable.insert(writable.end(), {scratch.folder(), scratch.cache(), "/dev", "/proc"});
   if (has_landlock) allow_writes_only_in(writable);
 }

@@ -26,8 +26,10 @@ std::string protection_text(Mechanism mechanism);
 
 /// Applies the kernel-enforced restrictions of `mechanism` (mounts, Landlock) to the calling
 /// process, which must be single-threaded. Throws std::system_error if the kernel does not allow
-/// them, or MountInTheWay (namespaces.h). In both cases the process must exit.
-void enter(Mechanism mechanism, const Scratch& scratch);
+/// them, or MountInTheWay (namespaces.h). In both cases the process must exit. With
+/// `hides_network`, a mechanism with namespaces also gives the process a loopback device that no
+/// other can reach.
+void enter(Mechanism mechanism, const Scratch& scratch, bool hides_network);
 
 /// Creates the files that the preloaded library needs in `scratch`, and returns the environment
 /// variables (NAME=VALUE) that load and configure the library. `other_preloads` is the command's

@@ -1,7 +1,9 @@
 #include "tools/cli/isolation/namespaces.h"
 
 #include <fcntl.h>
+#include <net/if.h>
 #include <sched.h>
+#include <sys/ioctl.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
@@ -320,6 +322,15 @@ std::vector<fs::path> enter_read_only_mounts(const Scratch& scratch, bool has_ov
   }
   fs::current_path(working_folder);
   return plan ? std::vector(plan->tops().begin(), plan->tops().end()) : std::vector<fs::path>();
+}
+
+void close_network() {
+  checked(unshare(CLONE_NEWNET), "cannot create a network namespace");
+  const Descriptor control(checked(socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0), "socket"));
+  ifreq loopback{};
+  std::ranges::copy("lo", loopback.ifr_name);
+  loopback.ifr_flags = IFF_UP | IFF_LOOPBACK | IFF_RUNNING;
+  checked(ioctl(control.number(), SIOCSIFFLAGS, &loopback), "cannot start the loopback device");
 }
 
 }  // namespace stepcast::cli

@@ -1,5 +1,5 @@
-// Moves the calling process into a private mount namespace. On failure, throws std::system_error,
-// in which case the process must exit.
+// Moves the calling process into a private mount or network namespace. All functions throw
+// std::system_error on failure, in which case the process must exit.
 #pragma once
 
 #include <filesystem>
@@ -26,5 +26,9 @@ struct MountInTheWay : std::runtime_error {
 /// Throws MountInTheWay only if namespaces are available, so that read-only mounts would work.
 std::vector<std::filesystem::path> enter_read_only_mounts(const Scratch& scratch, bool has_overlays,
                                                           bool follows_new_mounts);
+
+/// Enters a network namespace that has only a loopback device. enter_read_only_mounts() must be
+/// called first.
+void close_network();
 
 }  // namespace stepcast::cli

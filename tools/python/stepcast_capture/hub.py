@@ -22,7 +22,12 @@ def allow_downloads() -> None:
     # Xet and hf_transfer download with separate clients, which the guard blocks.
     after_import("huggingface_hub.constants",
                  lambda module: replace_if_present(module, HF_HUB_DISABLE_XET=True, HF_HUB_ENABLE_HF_TRANSFER=False))
-    after_import("huggingface_hub.utils._http", lambda module: replaces(module, "get_session")(_read_only_client))
+    after_import("huggingface_hub.utils._http", _patch_client)
+
+
+def _patch_client(module: Any) -> None:
+    if hasattr(module, "get_session"):  # Releases before 0.14 have no client, so their downloads are blocked.
+        replaces(module, "get_session")(_read_only_client)
 
 
 def _read_only_client(call: Call) -> Any:

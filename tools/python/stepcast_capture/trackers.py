@@ -2,6 +2,7 @@
 network closed, and logs nothing with it open."""
 from __future__ import annotations
 
+import concurrent.futures
 import inspect
 import os
 import re
@@ -32,8 +33,13 @@ def _without_uploads(module: Any) -> None:
     def repository(*args: Any, repo_id: str = "capture/none", **kwargs: Any) -> Any:
         return module.RepoUrl(f"https://huggingface.co/{repo_id}")
 
+    def nothing(*args: Any, run_as_future: bool = False, **kwargs: Any) -> Any:
+        finished: concurrent.futures.Future[None] = concurrent.futures.Future()
+        finished.set_result(None)
+        return finished if run_as_future else None
+
     changes = [name for name, member in vars(module.HfApi).items()
                if inspect.isfunction(member) and name[0] != "_" and not READS_THE_HUB.search(name)]
     for owner in (module.HfApi, module):
-        replace_if_present(owner, **dict.fromkeys(changes, returning(None)))
+        replace_if_present(owner, **dict.fromkeys(changes, nothing))
         replace(owner, create_repo=repository)
