@@ -85,31 +85,51 @@ TEST(Advice, UnwrappedBlocksAreNamedAtTheCallOfFsdp) {
 
 /// Returns a patcher whose every capture is the stored record `name`, or fails if `name` is empty.
 ScriptPatcher patcher_giving(const std::string& name, ErrorKind failure = ErrorKind::kInput) {
-  return {.add = [](const ScriptPatch&, const Edit&) { return ScriptPatch{.diff = "the diff"}; },
+  return {.add = [](const ScriptPatch&, const Edit&) { return ScriptPatch{}; },
           .capture =
               [=](const ScriptPatch&) {
                 if (name.empty()) throw Error(failure, "it raised.\nTraceback");
                 return stored_script(name).recorded->origin.file;
               },
-          .save = [](ScriptPatch& patch, const std::string& file) { patch.file = file; }};
+          .save = [](ScriptPatch& patch, const std::string& file) { patch.file = file; },
+          .saved_files = [] { return std::vector<std::string>{}; }};
 }
 
 Advice checked_with(const ScriptPatcher& patcher) {
   return advice_for("decoder-compile", 80, {.patcher = patcher});
 }
 
-TEST(Advice, ACheckedRowHasTheStepOfThePatchedScript) {
+TEST(Advice, AnEditInMemoryHasTheStepOfItsCaptureAndNoPatch) {
   const Advice advice = checked_with(patcher_giving("decoder-compile_loss"));
-  EXPECT_EQ(advice.edits.at(0).patch.value().file, "1-compile_loss");
+  EXPECT_TRUE(advice.edits.at(0).is_gain_checked);
+  EXPECT_EQ(advice.patch(), nullptr);
   EXPECT_NEAR(advice.edits[0].after.step_time /
                   predict(stored_script("decoder-compile_loss")).report.expected_step_time,
               1, 1e-9);
 }
 
+TEST(Advice, APatchIsCapturedWithoutTheEditsInMemoryAndOtherPatchFilesAreNamed) {
+  ScriptPatcher patcher = patcher_giving("");
+  patcher.add = [](const ScriptPatch&, const Edit&) {
+    return ScriptPatch{.unoffered = {{{"no_sync", {}}}, {}}, .last = {"hunks", "", "", true}};
+  };
+  patcher.capture = [](const ScriptPatch& patch) {
+    EXPECT_NE(patch.unoffered.in_memory.empty(), patch.last.comparing_hunks.empty());
+    return stored_script(patch.unoffered.in_memory.empty() ? "decoder-compile"
+                                                           : "decoder-compile_loss")
+        .recorded->origin.file;
+  };
+  patcher.saved_files = [] { return std::vector<std::string>{"1-compile_loss", "3-old"}; };
+  const Advice advice = checked_with(patcher);
+  EXPECT_EQ(advice.edits.at(0).patch.value().file, "1-compile_loss");
+  EXPECT_NEAR(advice.patch()->step_time / advice.captured.step_time, 1, 1e-6);
+  EXPECT_TRUE(advice.warnings.at(0).text.starts_with("this check has not written 3-old;"));
+}
+
 TEST(Advice, AnEditThatFailsItsCheckIsWithdrawnWithTheReason) {
   for (const auto& [record, reason] :
-       {std::pair{"", "the patched script fails: it raised"},
-        {"decoder-compile", "the patched script is 1.00 times as fast, and not 1."},
+       {std::pair{"", "the edited script fails: it raised"},
+        {"decoder-compile", "the edited script is 1.00 times as fast, and not 1."},
         // That record has the vocabulary without its 63 added rows, in two matrices of width 512.
         {"decoder-sdpa",
          "it would change the training: it trains 20,802,560 weights instead of 20,867,072"}}) {
@@ -131,8 +151,8 @@ TEST(Advice, AnEditThatComputesOtherNumbersIsWithdrawn) {
 
 TEST(Advice, AnEditThatCannotBeCheckedKeepsItsEstimateAndSaysWhy) {
   const Advice advice = checked_with(patcher_giving("", ErrorKind::kUnsupported));
-  EXPECT_FALSE(advice.edits.at(0).patch);
-  EXPECT_EQ(advice.edits[0].why_no_patch, "the patched script cannot be captured: it raised");
+  EXPECT_FALSE(advice.edits.at(0).is_gain_checked);
+  EXPECT_EQ(advice.edits[0].why_no_patch, "the edited script cannot be captured: it raised");
   EXPECT_EQ(advice.warnings.at(0).code, "edit_not_checked");
 }
 

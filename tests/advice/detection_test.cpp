@@ -148,13 +148,10 @@ TEST(Detection, ALossThatReadsValuesIsNotCompiled) {
   }));
 }
 
-TEST(Detection, BlocksWithBatchNormGetNoPatchThatRecomputesThem) {
-  EXPECT_FALSE(found("checkpointing", "decoder-host_reads", [](RankRecord&) {})
-                   .value()
-                   .edit.changes.empty());
+TEST(Detection, RecomputingBatchNormChangesTheModel) {
   const Plant batch_norm = replacing("aten.native_layer_norm", "aten.native_batch_norm");
   const Edit edit = found("checkpointing", "decoder-host_reads", batch_norm).value().edit;
-  EXPECT_TRUE(edit.changes.empty());
+  EXPECT_NE(edit.caveat.find("running statistics twice"), std::string::npos);
   EXPECT_EQ(edit.numerics, Numerics::kModel);
 }
 

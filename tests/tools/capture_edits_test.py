@@ -36,27 +36,26 @@ class Attention(nn.Module):
 {}
         return y
 """
-# Each form has the arguments that SDPA must get, or the reason for which it gets no patch.
+# Each form has a text that its patch must have, or the reason for which it gets no patch.
 ATTENTION_FORMS = [
-    ("is_causal=True", """
+    ("masks.append(self.past[:, :, :T, :T] == 0)", """
      att = (q @ k.transpose(-2, -1)) * (1.0 / math.sqrt(k.size(-1)))  # a
      att = att.masked_fill(self.past[:, :, :T, :T] == 0, float("-inf"))
      att = self.drop_weights(F.softmax(att, dim=-1))
      y = (att @ v).transpose(1, 2)  # b"""),
-    ("attn_mask=", """
+    ("dropout=0.5 if self.training else 0.0", """
      att = q @ k.mT  # a
      att.masked_fill_(self.window[:T, :T] == 0, -1e9)
      y = torch.dropout(att.softmax(-1), 0.5, train=self.training) @ v  # b"""),
-    ("attn_mask=", """
+    ("fills=[torch.finfo((q / 2).dtype).min]", """
      scores = torch.matmul(q / 2, k.transpose(2, 3))  # a
      if mask is not None:
          mask = mask.unsqueeze(1)
          scores = scores.masked_fill(~mask, torch.finfo(scores.dtype).min)
      weights = F.dropout(F.softmax(scores.float(), dim=-1).type_as(q), 0.1, self.training)
      y = torch.matmul(weights, v)  # b"""),
-    ("attn_mask=", """
+    ("softmax=self.attend", """
      dots = torch.einsum("b h i d, b h j d -> b h i j", q, k) * self.scale / 2  # a
-     dots += self.table.permute(2, 0, 1).to(dots.dtype)
      unrelated = T + 1
      if mask is not None:
          dots = torch.where(mask[:, None], dots, -torch.inf)
@@ -64,17 +63,14 @@ ATTENTION_FORMS = [
      if self.drop is not None:
          dots = self.drop_weights(dots)
      y = torch.einsum("bhij,bhjd->bhid", dots, v) * unrelated  # b"""),
-    ("[None]", """
+    ("dims=3", """
      q, k, v = q.flatten(0, 1), k.flatten(0, 1).mT, v.flatten(0, 1)
      y = torch.bmm(torch.softmax(torch.bmm(q, k) / 4, 2), v)  # a b"""),
     ("no known equivalent of `att.softmax(-2)`", """
      att = q @ k.mT  # a
      y = att.softmax(-2) @ v  # b"""),
-    ("no known equivalent", """
+    ("may hide all scores", """
      att = (q @ k.mT + self.table.permute(2, 0, 1)) * self.scale  # a
-     y = att.softmax(-1) @ v  # b"""),
-    ("no known equivalent", """
-     att = (q @ k.mT).masked_fill(self.past[:, :, :T, :T] == 0, -5)  # a
      y = att.softmax(-1) @ v  # b"""),
     ("no known equivalent", """
      narrow = torch.float8_e4m3fn
@@ -86,6 +82,7 @@ ATTENTION_FORMS = [
      y = att.softmax(-1) @ v  # b""")]
 COMPARISON = """
 import runpy, sys, torch
+from unittest import mock
 for old in sys.argv[1:]:
     for has_mask in (False, True):
         results = []
@@ -93,7 +90,10 @@ for old in sys.argv[1:]:
             torch.manual_seed(0)
             q, k, v = inputs = [torch.randn(2, 3, 7, 8, dtype=torch.float64, requires_grad=True) for _ in range(3)]
             mask = (torch.rand(2, 7, 7) > 0.5) | torch.eye(7).bool()
-            y = runpy.run_path(file)["Attention"]().eval()(q, k, v, mask if has_mask else None)
+            with mock.patch("torch.nn.functional.scaled_dot_product_attention",
+                            wraps=torch.nn.functional.scaled_dot_product_attention) as sdpa:
+                y = runpy.run_path(file)["Attention"]().eval()(q, k, v, mask if has_mask else None)
+            assert sdpa.called == (file != old), file
             results.append([y, *torch.autograd.grad(y.square().sum(), inputs)])
         torch.testing.assert_close(*results, rtol=1e-4, atol=1e-4, msg=lambda text: f"{old}: {text}")
 """
@@ -135,18 +135,18 @@ class Edits(unittest.TestCase):
             edited = self.edited(text, ("sdpa", "ab", "3" if "bmm" in form else "4"), name=f"new{number}.py")
             self.assertIn(expected, edited)
             if "scaled_dot_product_attention" in edited:
-                self.assertNotRegex(edited.partition("def forward")[2], "softmax|attend")
+                self.assertIn(form.splitlines()[-1].strip(), edited.rpartition("else:")[2])
                 originals.append(f"old{number}.py")
                 (self.folder / originals[-1]).write_text(text)
         self.assertEqual(len(originals), 5)
-        self.assertIn("dropout_p=self.drop_weights.p if self.drop_weights.training else 0.0",
-                      (self.folder / "new0.py").read_text())
         subprocess.run([PYTHON, "-c", COMPARISON, *originals], cwd=self.folder, check=True)
 
     def test_a_patch_keeps_line_ends_tabs_and_a_missing_last_newline(self) -> None:
-        text = "\ufeffimport torch\r\ndef train(é):\r\n\tloss = net(é)  # a\r\n\tloss.backward()  # b"
-        self.assertEqual(self.edited(text, ("enclose", "ab", "torch.autocast(d)"), name="my train.py"),
-                         text.replace("\tloss =", "\twith torch.autocast(d, cache_enabled=False):\r\n\t\tloss ="))
+        text = "\ufeffimport torch\r\ndef train(é):\r\n\tfor p in é.parameters():\r\n\t\tp.mul_(2)  # a\r\n\treturn"
+        edited = self.edited(text, ("foreach", "a"), name="my train.py")
+        self.assertTrue(edited.startswith("\ufeffimport torch\r\n"))
+        self.assertTrue(edited.endswith("\telse:\r\n\t\tfor p in é.parameters():\r\n\t\t\tp.mul_(2)  # a\r\n\treturn"))
+        self.assertNotRegex(edited, "[^\r]\n")
 
     def test_a_patch_applies_from_a_folder_inside_a_repository_or_beside_the_file(self) -> None:
         subprocess.run(["git", "init", "-q", self.folder], check=True)
@@ -154,48 +154,15 @@ class Edits(unittest.TestCase):
             (self.folder / name).mkdir()
         self.folder /= "run"
         for name in ("train.py", "../source/train.py"):
-            self.assertEqual(self.edited("a()  # a\n", ("insert", "a", "b()"), name=name), "b()\na()  # a\n")
+            self.assertIn("torch._foreach_mul_(", self.edited("for p in ps:\n    p.mul_(2)  # a\n", ("foreach", "a"),
+                                                              name=name))
 
-    def test_autocast_encloses_the_loss_but_never_a_backward_pass_or_an_update(self) -> None:
-        context = "with torch.autocast(d, cache_enabled=False):\n"
-        for text, expected in (
-                ("y = net(x)  # a\nloss = f(y)\nlog(y)\nloss.backward()  # b\n",
-                 context + "    y = net(x)  # a\n    loss = f(y)\ny = in_fp32(y)\nlog(y)\nloss.backward()  # b\n"),
-                ("loss = net(x)  # a\nn += 1\nupdate(loss, n)  # b\n",
-                 "    loss = net(x)  # a\nloss = in_fp32(loss)\nn +="),
-                ("o = net(x)  # a\ny = o.pop('y')\nloss = f(y)\nloss.backward()  # b\nlog(y)\n", "y = in_fp32(y)"),
-                ("y = next(iter(net(x)))  # a\nloss = f(y)\nloss.backward()  # b\nlog(y)\n", "y = in_fp32(y)"),
-                ("y = net(x)  # a\nloss = f(y)\nloss.backward()  # b\nlog(scale(y))\n", "y = in_fp32(y)"),
-                ("loss = net(x)  # a\nscaler.scale(loss).backward()  # b\n", "# a\nscaler.scale(loss)"),
-                ("loss = 0\nnet(x).mean().backward()  # a b\n", "also run a backward pass"),
-                ("with autocast(enabled=False):\n    loss = net(x)  # a\nloss.backward()  # b\n",
-                 "False):\n    with torch.autocast(d, cache_enabled=False):\n        loss = net(x)"),
-                ("y = net(x)  # a\nother.step()\nloss = f(y)\nloss.backward()  # b\n", "or an update"),
-                ("y = net(x, '''a  # a\nb''')\ny.backward()  # b\n", "would change a string")):
-            self.assertIn(expected, self.edited(text, ("enclose", "ab", "torch.autocast(d)")))
-
-    def test_a_keyword_is_passed_in_any_form_of_call(self) -> None:
-        for call, expected in (("Adam((p))", "Adam((p), fused=True)"), ("Adam(p,)", "Adam(p,fused=True)"),
-                               ("kind(p, fused=args.fused)", "kind(p, fused=True)"),
-                               ("wrap(Adam(p))", "wrap(Adam(p, fused=True))"),
-                               ("Adam(p, **options)", 'Adam(p, **{**options, "fused": True})')):
-            self.assertEqual(self.edited(f"o = {call}  # a\n", ("keyword", "a", "Adam *", "fused", "True")),
-                             f"o = {expected}  # a\n")
-
-    def test_the_scripts_own_flag_replaces_the_patch_only_if_it_does_nothing_else(self) -> None:
+    def test_the_scripts_own_flag_is_set_only_if_it_does_nothing_else(self) -> None:
         text = ("parser.add_argument('--compile', action='store_true')\n"
                 "if args.compile:\n    net = torch.compile(net)\n{}train(net)  # a\n")
-        for more, expected in (("", ("compile", "", False)),
-                               ("    lr = 1\n", ("", "`args.compile` in train.py", True))):
-            answer = self.answer(text.format(more), ("insert", "a", "net.compile()"), rule="compile")
-            self.assertEqual((answer["flag"], answer["switch"], bool(answer["diff"])), expected)
-
-    def test_an_edit_on_the_command_line_has_the_conditions_of_its_rule(self) -> None:
-        text = "def forward(self):\n    self.calls += 1\ndef on_epoch_end(net):\n    net.register_forward_hook(f)\n"
-        self.assertIn("side effects", self.answer(text, rule="checkpointing")["reason"])
-        self.assertIn("may add a hook", self.answer(text, rule="compile")["reason"])
-        for rule in ("fused_optimizer", "autocast"):
-            self.assertEqual(self.answer(text, rule=rule)["diff"], "")
+        for more, expected in (("", ("compile", "")), ("    lr = 1\n", ("", "`args.compile` in train.py"))):
+            answer = self.answer(text.format(more), rule="compile")
+            self.assertEqual((answer["flag"], answer["switch"], answer["diff"]), (*expected, ""))
 
     def test_a_compilers_failure_is_summarized_by_its_cause(self) -> None:
         code = ("from stepcast_capture.errors import message_of\nerror = RuntimeError('the backend raised:')\n"
@@ -215,38 +182,13 @@ class Edits(unittest.TestCase):
                  "for name in weights:\n    if name > 2:\n"
                  "        means[name].sub_((1 - decay) * (means[name] - weights[name].data))  # b\n")
         edited = self.edited(start + loops + end, ("foreach", "ab"))
-        self.assertEqual(edited.count("torch._foreach_"), 5)
+        self.assertEqual(edited.partition("decay = 0.9")[2].count("torch._foreach_"), 5)
         self.assertIn("torch._foreach_add_([mean.detach() for mean, weight in items], [weight for", edited)
         original, changed = subprocess.run([PYTHON, "-c", start + loops + end + edited], capture_output=True, text=True,
                                            check=True).stdout.splitlines()
         self.assertEqual(original, changed)
         for body in ("total += p.sum()", "p.add_(torch.randn(3))", "p.mul_(1 / p)"):
             self.assertIn("no known equivalent", self.edited(f"for p in ps:\n    {body}  # a\n", ("foreach", "a")))
-
-    def test_blocks_of_one_class_in_two_lists_are_recomputed_once(self) -> None:
-        text = ("import torch\nclass Block(torch.nn.Module):\n    def forward(self, x):\n        print('run')\n"
-                "        return x.sin()\nfirst, second = [Block()], [Block()]\n"
-                "for block in [*first, *second]:  # a\n    block(torch.ones(1, requires_grad=True)).backward()\n")
-        edited = self.edited(text, ("checkpoint", "a", "first"), ("checkpoint", "a", "second"))
-        self.assertEqual(subprocess.check_output([PYTHON, "-c", edited], text=True), "run\n" * 4)
-
-    def test_a_compiled_loss_gets_its_inputs_and_returns_what_is_used_later(self) -> None:
-        edited = self.edited("import torch\ndef loss(logits, y):\n    p = logits.log_softmax(-1)  # a\n"
-                             "    total = p[y].sum() / SIZE  # b\n    return total\n", ("compile", "ab", "fused"))
-        self.assertIn("@torch.compile\ndef fused(logits, y):\n    p = logits", edited)
-        self.assertIn("    return total\n\n\ndef loss(logits, y):\n    total = fused(logits, y)\n", edited)
-
-    def test_a_compiled_loss_takes_no_variable_that_may_be_unassigned(self) -> None:
-        text = ("import torch\ndef loss(logits, scale):\n    if scale:\n        extra = 1\n{}"
-                "    total = logits.log_softmax(-1).sum()  # a\n    if scale:\n        total = total * extra\n"
-                "    return total / 2  # b\n")
-        self.assertIn("`extra` in train.py is assigned only in a branch",
-                      self.edited(text.format(""), ("compile", "ab", "fused")))
-        self.assertIn("return fused(logits, scale, extra)",
-                      self.edited(text.format("    else:\n        extra = 0\n"), ("compile", "ab", "fused")))
-        text = ("import torch\ndef loss(logits, scale):\n    if scale:\n        total = logits.sum()  # a\n"
-                "    else:\n        total = logits.mean()\n    return total / 2  # b\n")
-        self.assertIn("return fused(scale, logits)", self.edited(text, ("compile", "ab", "fused")))
 
 
 if __name__ == "__main__":

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstdio>
 #include <filesystem>
+#include <iterator>
 
 #include "sim/base/file_io.h"
 #include "sim/base/input_guard.h"
@@ -21,8 +22,9 @@ namespace {
 
 namespace fs = std::filesystem;
 
-/// The variable from which tools/python/stepcast_capture/edited_sources.py reads the hunks.
-constexpr std::string_view kHunksVariable = "STEPCAST_EDITED_LINES";
+/// The variables from which tools/python/stepcast_capture/edited_sources.py reads the changes.
+constexpr std::string_view kHunksVariable = "STEPCAST_EDITED_LINES",
+                           kInMemoryVariable = "STEPCAST_CHANGES_IN_MEMORY";
 
 /// Returns the real path of a file as the record names it. That name starts at the folder in which
 /// the script was at the time, so it is matched against the files that the capture has read.
@@ -53,6 +55,23 @@ void write_hunks(JsonWriter& json, const ScriptPatch& patch) {
   json.end_array();
 }
 
+void write_changes(JsonWriter& json, const ScriptPatch& patch,
+                   const std::vector<ScriptChange>& changes) {
+  json.begin_array();
+  for (const ScriptChange& change : changes) {
+    std::vector<std::int64_t> lines;
+    for (const SourceLocation& source : change.lines)
+      lines.push_back(number_of<std::int64_t>(source.line).value_or(0));
+    json.begin_object();
+    json.member("action", change.action);
+    if (!lines.empty()) json.member("file", patch.paths.at(change.lines.front().file));
+    write_list(json, "lines", lines);
+    write_list(json, "arguments", change.arguments);
+    json.end_object();
+  }
+  json.end_array();
+}
+
 /// Returns the request that tools/python/stepcast_capture/edits/patch.py reads.
 std::string request_for(const ScriptPatch& patch, const std::vector<ScriptChange>& changes,
                         std::string_view rule, const CaptureRecipe& recipe) {
@@ -67,28 +86,14 @@ std::string request_for(const ScriptPatch& patch, const std::vector<ScriptChange
   json.key("hunks");
   write_hunks(json, patch);
   json.key("changes");
-  json.begin_array();
-  for (const ScriptChange& change : changes) {
-    std::vector<std::int64_t> lines;
-    for (const SourceLocation& source : change.lines)
-      lines.push_back(number_of<std::int64_t>(source.line).value_or(0));
-    json.begin_object();
-    json.member("action", change.action);
-    json.member("file", patch.paths.at(change.lines.front().file));
-    write_list(json, "lines", lines);
-    write_list(json, "arguments", change.arguments);
-    json.end_object();
-  }
-  json.end_array();
+  write_changes(json, patch, changes);
   json.end_object();
   return json.text();
 }
 
+/// Adds `changes` to the diff, and looks for the script's own switch for `rule`.
 void change_sources(ScriptPatch& patch, const std::vector<ScriptChange>& changes,
                     std::string_view rule, const CaptureRecipe& recipe, const Library& library) {
-  for (const ScriptChange& change : changes)
-    patch.paths.try_emplace(change.lines.front().file,
-                            real_path(change.lines.front().file, recipe));
   const ProgramOutput output =
       run_program({recipe.python, "-I", "-S", "-B", recorder_file("edits/__main__.py", library)},
                   request_for(patch, changes, rule, recipe));
@@ -96,14 +101,15 @@ void change_sources(ScriptPatch& patch, const std::vector<ScriptChange>& changes
   if (output.code != 0)
     throw Error(ErrorKind::kUnsupported, recipe.python + " could not edit a copy of the source");
   const JsonValue answer = parse_json(output.text, "the patch").root();
-  if (const auto reason = answer.member("reason"))
+  if (const auto reason = answer.member("reason")) {
+    if (changes.empty()) return;  // An edit in memory needs no source that can be patched.
     throw Error(ErrorKind::kUnsupported, *reason->as_string());
+  }
   patch.diff = *answer.member("diff")->as_string();
   patch.folder = *answer.member("folder")->as_string();
   patch.last = {.comparing_hunks = *answer.member("comparing_hunks")->as_string(),
                 .flag = *answer.member("flag")->as_string(),
                 .own_switch = *answer.member("switch")->as_string()};
-  if (!patch.last.flag.empty()) patch.arguments.emplace_back(patch.last.flag, "on");
   patch.hunks.clear();
   for (const JsonValue& hunk : answer.member("hunks")->elements())
     patch.hunks.push_back({*hunk.member("file")->as_string(), *hunk.member("line")->as_integer(),
@@ -114,17 +120,31 @@ void change_sources(ScriptPatch& patch, const std::vector<ScriptChange>& changes
 ScriptPatch with_edit(ScriptPatch patch, const Edit& edit, const CaptureRecipe& recipe,
                       const Library& library) {
   patch.last = {};
-  const std::size_t earlier_arguments = patch.arguments.size();
-  std::vector<ScriptChange> of_sources;
-  for (const ScriptChange& change : edit.changes)
-    if (change.action == kSetArgument || change.action == kSetVariable)
-      (change.action == kSetArgument ? patch.arguments : patch.variables)
+  std::vector<ScriptChange> computed, others;
+  for (const ScriptChange& change : edit.changes) {
+    if (!change.lines.empty())
+      patch.paths.try_emplace(change.lines.front().file,
+                              real_path(change.lines.front().file, recipe));
+    (change.action == kFuseAttention || change.action == kUseForeach ? computed : others)
+        .push_back(change);
+  }
+  change_sources(patch, computed, edit.rule, recipe, library);
+  if (!patch.last.flag.empty()) others = {{kSetArgument, {}, {patch.last.flag, "on"}}};
+  // A flag that compiles or changes the precision has the risks of the same edit in the source.
+  const bool is_harmless = edit.numerics == Numerics::kSame && edit.caveat.empty();
+  patch.last.is_offered = !computed.empty();
+  for (ScriptChange& change : others) {
+    if (change.action == kSetArgument || change.action == kSetVariable) {
+      (change.action == kSetVariable ? patch.variables
+       : is_harmless                 ? patch.arguments
+                                     : patch.unoffered.arguments)
           .emplace_back(change.arguments.at(0), change.arguments.at(1));
-    else
-      of_sources.push_back(change);
-  // An argument changes no file, but the source must still meet the conditions of its rule.
-  if (!of_sources.empty() || patch.arguments.size() > earlier_arguments)
-    change_sources(patch, of_sources, edit.rule, recipe, library);
+      patch.last.is_offered = is_harmless;
+      continue;
+    }
+    for (SourceLocation& line : change.lines) line = patch.original(std::move(line));
+    patch.unoffered.in_memory.push_back(std::move(change));
+  }
   std::fprintf(stderr, "explain: checking %s\n", edit.change.c_str());
   return patch;
 }
@@ -135,6 +155,9 @@ CaptureRecipe patched(CaptureRecipe recipe, const ScriptPatch& patch) {
   const std::string& comparing = patch.last.comparing_hunks;
   recipe.command.variables.push_back(std::string(kHunksVariable) + "=" +
                                      (comparing.empty() ? json.text() : comparing));
+  JsonWriter changes(JsonWriter::Layout::kOneLine);
+  write_changes(changes, patch, patch.unoffered.in_memory);
+  recipe.command.variables.push_back(std::string(kInMemoryVariable) + "=" + changes.text());
   for (const auto& [name, value] : patch.variables)
     recipe.command.variables.push_back(name + "=" + value);
   return recipe;
@@ -160,6 +183,15 @@ void save_diff(ScriptPatch& patch, const std::string& stem) {
                            pasteable(fs::absolute(patch.file))};
 }
 
+std::vector<std::string> patch_files_in(const fs::path& folder) {
+  std::vector<std::string> files;
+  std::error_code absent;
+  for (const fs::directory_entry& entry : fs::directory_iterator(folder, absent))
+    if (entry.path().extension() == ".patch") files.push_back(entry.path());
+  std::ranges::sort(files);
+  return files;
+}
+
 }  // namespace
 
 ScriptPatcher script_patcher(const Scenario& captured, const Library& library) {
@@ -175,13 +207,16 @@ ScriptPatcher script_patcher(const Scenario& captured, const Library& library) {
                          const Edit& edit) { return with_edit(earlier, edit, *recipe, library); },
       .capture =
           [&, recipe](const ScriptPatch& patch) {
+            ScriptArguments arguments = patch.arguments;
+            std::ranges::copy(patch.unoffered.arguments, std::back_inserter(arguments));
             return captured_again(origin.file, patched(*recipe, patch), captured.topology,
-                                  origin.ranks, patch.arguments, library);
+                                  origin.ranks, arguments, library);
           },
       .save =
           [&](ScriptPatch& patch, const std::string& name) {
             save_diff(patch, captures_folder(origin.file) / name);
-          }};
+          },
+      .saved_files = [&] { return patch_files_in(captures_folder(origin.file)); }};
 }
 
 }  // namespace stepcast::cli

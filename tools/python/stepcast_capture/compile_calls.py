@@ -2,7 +2,6 @@
 from __future__ import annotations
 
 import dataclasses
-import linecache
 import os
 import sys
 import weakref
@@ -12,7 +11,6 @@ from typing import Any
 import torch
 
 from stepcast_capture.call_site import MODULE_CALL, source_line
-from stepcast_capture.edits import real_numbers
 from stepcast_capture.guesses import Findings
 from stepcast_capture.patching import Call, after_import, replaces
 from stepcast_capture.script_names import frames_from
@@ -23,7 +21,6 @@ CALLS_THE_MODULE = ("forward", "_call_impl", "__call__", "_wrapped_call_impl")
 # These files run every compiled graph, including one that has only GEMMs and no generated kernel.
 RUNS_GRAPHS = ("_aot_autograd/runtime_wrappers.py", "_inductor/output_code.py")
 DISABLING_VARIABLES = ("TORCHDYNAMO_DISABLE", "TORCH_COMPILE_DISABLE")
-RULE_VARIABLE = "STEPCAST_CHECKED_RULE"  # the rule of the edit that patch_check.cpp is checking
 
 
 @dataclasses.dataclass(eq=False)
@@ -64,26 +61,6 @@ def _request_of(frame: FrameType) -> _Request | None:
     return getattr(frame.f_locals.get("self"), REQUEST, None) or _Request()
 
 
-def reject_graph_breaks(tracing: Any, rule: str) -> None:
-    """Fails the check if Dynamo stops before a user's function returns. Its variables then become outputs of compiled
-    code, which edits/outputs.py has not seen. Dynamo's errors would not show a break at a branch on a tensor."""
-    @replaces(tracing.InstructionTranslator, "run")
-    def traced(call: Call) -> None:
-        tracer, code = call.args[0], call.args[0].f_code
-        file, is_users = shown_file(code.co_filename, code.co_name)
-        is_checked = is_users and torch.is_grad_enabled() and (rule == "compile" or "compiled_loss" in code.co_name)
-        try:
-            call()
-        except Exception as error:  # Other exceptions restart the tracing, or end the script.
-            is_checked &= isinstance(error, (tracing.exc.Unsupported, tracing.exc.SkipFrame))
-            raise
-        finally:
-            if is_checked and not tracer.current_instruction.opname.startswith("RETURN_"):
-                line = linecache.getline(code.co_filename, tracer.lineno).strip()
-                real_numbers.reject(f"after the graph break in `{line}` ({file}), any unused result gets zero "
-                                    "gradients, so weight decay moves its weights", real_numbers.NOT_COMPUTED)
-
-
 class CompileCalls:
     def __init__(self) -> None:
         self._requests: dict[str, _Request] = {}  # by source line
@@ -105,8 +82,6 @@ class CompileCalls:
 
         after_import("torch._dynamo.eval_frame", self._mark_contexts)
         after_import("torch._dynamo.exc", self._note_errors)
-        if (rule := os.environ.get(RULE_VARIABLE, "")) in ("compile", "compile_loss"):
-            after_import("torch._dynamo.symbolic_convert", lambda tracing: reject_graph_breaks(tracing, rule))
 
     def _mark_contexts(self, eval_frame: Any) -> None:
         @replaces(eval_frame._TorchDynamoContext, "__init__")

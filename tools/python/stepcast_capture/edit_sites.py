@@ -7,9 +7,8 @@ from typing import Any
 
 import torch
 
-from stepcast_capture import edited_sources, script_names
+from stepcast_capture import in_memory, script_names
 from stepcast_capture.call_site import source_line
-from stepcast_capture.edits import real_numbers
 from stepcast_capture.log import Operator
 from stepcast_capture.model_sites import ModelSites, direct_caller_of_forward
 from stepcast_capture.passes import Passes
@@ -19,12 +18,6 @@ from stepcast_capture.steps import FEWEST_STEPS, Step
 from stepcast_capture.values import KnownValues
 
 MAX_MODEL_CALLS, MAX_CONSTRUCTORS = 8, 32
-# The classes whose arguments an edit may set: the module, the class, and a method that runs during construction.
-CONFIGURABLE = (("accelerate.accelerator", "Accelerator", "__init__"),
-                ("transformers.training_args", "TrainingArguments", "__post_init__"),
-                ("lightning.pytorch.trainer.trainer", "Trainer", "__init__"),
-                ("pytorch_lightning.trainer.trainer", "Trainer", "__init__"),
-                ("torch.distributed.fsdp.fully_sharded_data_parallel", "FullyShardedDataParallel", "__init__"))
 
 
 @dataclasses.dataclass
@@ -44,16 +37,16 @@ class EditSites:
         self._loaders: dict[str, int] = {}  # maps the source line that creates a DataLoader to its num_workers
         self._positions = self._tokens = 0
         self._lacks_sdpa = False
-        for module, kind, method in CONFIGURABLE:
+        for module, kind, method in in_memory.CONFIGURABLE:
             self._watch(module, kind, method)
-        if edited_sources.has_comparisons():
-            real_numbers.keep_buffers()
 
         @replaces(torch.utils.data.DataLoader, "__init__")
         def noticed(call: Call, num_workers: int) -> None:
             call()
             self._loaders[source_line()] = num_workers
             self._add_constructor("DataLoader", call.args[0])
+
+        in_memory.install()
 
     def _watch(self, module: str, kind: str, method: str) -> None:
         def noticed(call: Call) -> Any:

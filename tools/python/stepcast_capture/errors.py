@@ -17,8 +17,8 @@ HIDDEN_FILES = re.compile("|".join([
     r"/torch/distributed/(launcher|elastic)/", r"/accelerate/commands/", r"/deepspeed/launcher/", r"/bin/[\w-]+$",
     r"/torch/(_compile|_ops)\.py$", r"/torch/_dynamo/eval_frame\.py$", r"/torch/utils/_stats\.py$"]))
 # The recorder's files that only start the script, import a module, or pass a call on.
-FORWARDING_FILES = ("command.py", "edited_sources.py", "extensions.py", "fast_imports.py", "launchers.py",
-                    "patching.py", "rank.py", "stand_in.py")
+FORWARDING_FILES = ("command.py", "edited_sources.py", "extensions.py", "fast_imports.py", "in_memory.py",
+                    "launchers.py", "patching.py", "rank.py", "stand_in.py")
 ADVICE = (
     (r"^(FileNotFound|NotADirectory|LocalEntryNotFound|OfflineModeIsEnabled)",
      "The script needs its tokenizer and a little of its data on this machine"),

@@ -11,6 +11,7 @@
 #include "sim/base/numerics/portable_math.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
+#include "sim/base/text/english_list.h"
 #include "sim/capture/sdpa_backend.h"
 #include "sim/report/training_cost.h"
 #include "sim/stepcast.h"
@@ -35,7 +36,7 @@ struct Trial {
   EditedScript script;
   const Report* before;
   Seconds step_time = {};
-  /// The patch with this edit, if `script` is a capture of the patched script.
+  /// The changes up to this edit, if `script` is a capture with them.
   std::optional<ScriptPatch> patch = {};
   /// The full prediction, including memory use. predicted() computes it only on demand, because
   /// replaying the allocator calls is slow and most trials need only the step time.
@@ -63,9 +64,23 @@ TrainingCost certain_cost(const Scenario& scenario, const Report& report) {
   return cost;
 }
 
+/// Marks `row` as captured with `changes`, and gives it their patch if that has its edit.
+void add_check(PricedEdit& row, const ScriptPatch& changes) {
+  row.is_gain_checked = true;
+  row.own_switch = changes.last.own_switch;
+  if (changes.last.is_offered)
+    row.patch = changes;
+  else
+    row.why_no_patch = "no check shows that it keeps the training";
+  if (!changes.last.flag.empty()) {
+    row.edit.change = "the script's own --" + changes.last.flag;
+    row.edit.how = "Add it to your command.";
+  }
+}
+
 /// Selects edits to a training script greedily: repeatedly adopts the best remaining edit, until no
-/// edit saves enough time or memory. With a patcher, the edits that have a patch come first, so
-/// that each patch gives exactly the step of its row.
+/// edit saves enough time or memory. With a patcher, the edits that can be captured come first,
+/// so that no captured row rests on an estimate.
 class Advisor {
  public:
   Advisor(const Scenario& scenario, const Report& report, const AdviceOptions& options)
@@ -82,7 +97,7 @@ class Advisor {
     if (captured_.facts->profiled_share > 0)
       profiled_over_modeled_ = captured_.busy_time / script_.busy_time(report_);
     add_limits();
-    if (options_.patcher) adopt_patches(*options_.patcher);
+    if (options_.patcher) adopt_captured_edits(*options_.patcher);
     adopt_edits();
     for (const Rule& rule : rules()) add_remark(rule);
     std::ranges::stable_sort(advice_.unpriced, std::greater<>(), &Edit::fails_without);
@@ -98,15 +113,21 @@ class Advisor {
     }
   }
 
-  void adopt_patches(const ScriptPatcher& patcher) {
+  void adopt_captured_edits(const ScriptPatcher& patcher) {
     check_.emplace(scenario_, patcher);
     // A record of an earlier release has neither the names that a patch needs, nor the parameter
     // groups that its check compares.
     if (!script_.first_rank().rank().sites.first_steps) script_ = check_->capture();
-    needs_patch_ = true;
+    needs_capture_ = true;
     adopt_edits();
-    needs_patch_ = false;
+    needs_capture_ = false;
     least_speedup_ = kLeastSpeedup;
+    if (const std::vector<std::string> files = check_->other_files(); !files.empty())
+      advice_.warnings.push_back(
+          {.code = "unchecked_patch_files",
+           .text = "this check has not written " + joined_with_and(files) +
+                   "; a patch of stepcast 0.8 or earlier can change the training, so apply only "
+                   "one that this answer names"});
   }
 
   /// Returns the finding of `rule` in the script with the edits so far.
@@ -160,18 +181,19 @@ class Advisor {
     closed_.insert(&rule);
   }
 
-  /// Evaluates an edit by capturing the patched script. Returns nullopt after withdrawing the edit,
+  /// Evaluates an edit by capturing the edited script. Returns nullopt after withdrawing the edit,
   /// or after deferring it if it cannot be tested.
   std::optional<Trial> by_capture(const Rule& rule, const Finding& finding) {
     CheckedEdit checked = check_->check(script_, finding.edit);
     if (checked.script) {
       Trial trial = timed(rule, finding, std::move(*checked.script));
       trial.patch = std::move(checked.patch);
+      if (checked.patched) trial.patch->step_time = time_of(*checked.patched);
       return trial;
     }
     advice_.warnings.push_back(
         {.code = kEditNotCheckedCode,
-         .text = finding.edit.change + " has no checked patch: " + checked.reason,
+         .text = finding.edit.change + " has not passed a check: " + checked.reason,
          .fields = {{"rule", std::string(rule.name)}}});
     if (checked.has_failed)
       withdraw(rule, finding.edit, std::move(checked.reason));
@@ -183,12 +205,12 @@ class Advisor {
   std::optional<Trial> attempt(const Rule& rule) {
     const std::optional<Finding> finding = find(rule);
     if (!finding) return {};
-    if (needs_patch_ && finding->edit.changes.empty() &&
+    if (needs_capture_ && finding->edit.changes.empty() &&
         (finding->rewrite || finding->edit.changes_collectives))
-      deferred_.insert({&rule, {finding->edit, why_by_hand(finding->edit)}});
-    if (needs_patch_ && (finding->edit.changes.empty() || deferred_.contains(&rule))) return {};
+      deferred_.insert({&rule, {finding->edit, "it has to be made by hand"}});
+    if (needs_capture_ && (finding->edit.changes.empty() || deferred_.contains(&rule))) return {};
     if (options_.on_trial) options_.on_trial(rule.name);
-    if (!finding->rewrite) return needs_patch_ ? by_capture(rule, *finding) : std::nullopt;
+    if (!finding->rewrite) return needs_capture_ ? by_capture(rule, *finding) : std::nullopt;
     try {
       EditedScript script = script_;
       script.apply(rule, report_);
@@ -203,10 +225,10 @@ class Advisor {
     }
   }
 
-  /// While edits need a patch, replaces an estimate by the capture of the patched script. Returns
+  /// While edits need a capture, replaces an estimate by that of the edited script. Returns
   /// false if there is none.
   bool confirm(Trial& trial) {
-    if (!needs_patch_ || trial.patch) return true;
+    if (!needs_capture_ || trial.patch) return true;
     std::optional<Trial> captured = by_capture(*trial.rule, trial.finding);
     if (captured) trial = std::move(*captured);
     return captured.has_value();
@@ -243,9 +265,8 @@ class Advisor {
     if (!confirm(*best)) return true;
     closed_.insert(best->rule);
     if (const double speedup = step_time() / best->step_time; speedup < least_speedup_) {
-      withdraw(
-          *best->rule, best->finding.edit,
-          printed("the patched script is %.2f times as fast, and not %.2f", speedup, estimate));
+      withdraw(*best->rule, best->finding.edit,
+               printed("the edited script is %.2f times as fast, and not %.2f", speedup, estimate));
     } else if (lacks_memory(best->predicted()) && !lacks_memory(report_)) {
       advice_.unpriced.push_back(best->finding.edit);
       advice_.unpriced.back().how = "It is faster, but needs more memory than the GPU has.";
@@ -269,7 +290,7 @@ class Advisor {
     std::vector<const Rule*> minor;
     for (const auto& [rule, saving] : savings_)
       if (const auto finding = saving / step_time() > -0.001 ? find(*rule) : std::nullopt;
-          finding && finding->rewrite && !(needs_patch_ && deferred_.contains(rule)))
+          finding && finding->rewrite && !(needs_capture_ && deferred_.contains(rule)))
         minor.push_back(rule);
     if (least_speedup_ < kLeastSpeedup || minor.size() < 2) return false;
     EditedScript script = script_;
@@ -314,7 +335,7 @@ class Advisor {
     closed_.insert(best->rule);
     if (saves_too_little(*best))
       withdraw(*best->rule, best->finding.edit,
-               "the patched script still reserves " + to_text(reserved_in(best->predicted())));
+               "the edited script still reserves " + to_text(reserved_in(best->predicted())));
     else
       adopt(std::move(*best));
     return true;
@@ -349,14 +370,12 @@ class Advisor {
             other && step_time() / other->step_time >= kLeastSpeedup)
           edit.alternatives.push_back(priced(*other));
     if (trial.patch)
-      edit.patch =
-          check_->accept(std::move(*trial.patch), std::to_string(advice_.edits.size() + 1) + "-" +
-                                                      std::string(trial.rule->name));
+      add_check(edit,
+                check_->accept(std::move(*trial.patch), std::to_string(advice_.edits.size() + 1) +
+                                                            "-" + std::string(trial.rule->name)));
     else if (check_)
       edit.why_no_patch = deferred_.contains(trial.rule) ? deferred_.at(trial.rule).reason
-                                                         : "it follows an edit that has none";
-    if (edit.patch && !edit.patch->last.flag.empty())
-      edit.edit.change = "the script's own --" + edit.patch->last.flag;
+                                                         : "it follows another estimate";
     // After a change of precision, discard the cached savings so that the rules are evaluated
     // again. For example, alignment and layout edits pay off only once the new precision enables
     // tensor cores.
@@ -380,8 +399,8 @@ class Advisor {
 
   void add_unpriced(const Rule& rule, Edit edit) {
     if (deferred_.contains(&rule))
-      edit.caveat +=
-          (edit.caveat.empty() ? "No patch: " : " No patch: ") + deferred_.at(&rule).reason + ".";
+      edit.caveat += (edit.caveat.empty() ? "Not checked: " : " Not checked: ") +
+                     deferred_.at(&rule).reason + ".";
     advice_.unpriced.push_back(std::move(edit));
   }
 
@@ -397,9 +416,9 @@ class Advisor {
   std::map<const Rule*, Seconds> savings_;  // the time that each rule saved in its latest trial
   std::set<const Rule*> closed_;
   std::optional<PatchCheck> check_;
-  bool needs_patch_ = false;
-  // The edits that could not be patched, with the reason. Each is kept as it was first found, since
-  // a record of the compiled script does not show the lines inside its model.
+  bool needs_capture_ = false;
+  // The edits that could not be captured, with the reason. Each is kept as it was first found,
+  // since a record of the compiled script does not show the lines inside its model.
   std::map<const Rule*, WithdrawnEdit> deferred_;
 };
 

@@ -33,10 +33,11 @@ struct PricedEdit {
   /// the lower and upper bounds of that speedup. The three values differ only if the gain is
   /// uncertain.
   double speedup = 1, least_speedup = 1, max_speedup = 1;
-  /// The patch with this edit and all earlier ones, if a capture of the patched script has checked
-  /// the prediction.
+  bool is_gain_checked = false;  ///< whether `after` is of a capture of the edited script
+  /// The patch with this edit and the earlier ones that have a patch.
   std::optional<ScriptPatch> patch = {};
   std::string why_no_patch = {};              ///< a clause; empty unless a check was asked for
+  std::string own_switch = {};                ///< as in ScriptPatch::LastEdit
   std::vector<PricedEdit> alternatives = {};  ///< smaller edits that could be made instead
 
   bool is_firm() const { return least_speedup == max_speedup; }
@@ -47,14 +48,14 @@ struct MinorEdit {
   double speedup = 1;  ///< the additional speedup if this edit is made after all recommended edits
 };
 
-/// An edit whose patch has failed its check.
+/// An edit that has failed its check.
 struct WithdrawnEdit {
   Edit edit;
   std::string reason;  ///< a clause
 };
 
-/// The code of the warning that repeats, for programs, why an edit's row has no patch or why the
-/// edit was withdrawn.
+/// The code of the warning that repeats, for programs, why an edit's row is only an estimate or why
+/// the edit was withdrawn.
 inline constexpr const char* kEditNotCheckedCode = "edit_not_checked";
 
 struct Advice {
@@ -72,14 +73,14 @@ struct Advice {
   const ScriptOutcome& edited() const { return edits.empty() ? captured : edits.back().after; }
   double speedup() const { return captured.step_time / edited().step_time; }
   bool has_findings() const { return !edits.empty() || !unpriced.empty() || !withdrawn.empty(); }
-  /// Returns the patch of all checked edits, which are the first ones, or null if there are none.
+  /// Returns the patch with all edits that have one, or null if there are none.
   const ScriptPatch* patch() const;
   /// Returns whether a program can make at least one of the edits (Edit::changes).
   bool can_be_checked() const;
 };
 
 struct AdviceOptions {
-  /// If set, each edit is made as a patch, and checked by a capture of the patched script.
+  /// If set, each edit is made as a patch or in memory, and checked by a capture.
   /// Otherwise its effect is predicted by rewriting the ops of the existing capture.
   std::optional<ScriptPatcher> patcher = {};
   std::function<void(std::string_view rule)> on_trial = {};

@@ -9,6 +9,7 @@
 #include "sim/base/messages/message_json.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
+#include "sim/base/text/english_list.h"
 #include "sim/base/text/human_text.h"
 #include "sim/base/text/shown_unit.h"
 #include "sim/base/words.h"
@@ -84,10 +85,10 @@ std::string caveats_of(const PricedEdit& row) {
   if (row.edit.numerics == Numerics::kPrecision)
     append_item(text, " ", "Changes numerics: compare the loss curves.");
   if (row.edit.numerics == Numerics::kModel) append_item(text, " ", "Changes the model.");
-  if (!row.why_no_patch.empty())
-    append_item(text, " ", "Estimated, without a patch: " + row.why_no_patch + ".");
-  if (row.patch && !row.patch->last.own_switch.empty())
-    append_item(text, " ", "Prefer the script's own switch, " + row.patch->last.own_switch + ".");
+  if (!row.is_gain_checked && !row.why_no_patch.empty())
+    append_item(text, " ", "Only estimated: " + row.why_no_patch + ".");
+  if (!row.own_switch.empty())
+    append_item(text, " ", "The script has its own switch, " + row.own_switch + ".");
   if (!row.is_firm())
     append_item(text, " ", "Uncertain: " + speedup_text(row.least_speedup, row.max_speedup) + ".");
   return text;
@@ -126,50 +127,43 @@ bool is_computed(const PricedEdit& row) {
   return row.patch && !row.patch->last.comparing_hunks.empty();
 }
 
-/// Returns what the check has shown about the numbers of a patched row.
-std::string_view grounds_of(const PricedEdit& row) {
-  if (is_computed(row)) return "computed on the CPU at a small size, with the same results";
-  if (row.edit.numerics >= Numerics::kPrecision) return "not computed, and changes the numbers";
-  if (row.edit.rule == "compile")
-    return "not computed; an unused output's weights get zero gradients instead of None";
-  return "not computed";
-}
-
-/// Says what the check has covered. A page also gets the command that applies them, which a
+/// Says what the check has covered. A page also gets the command that applies the patch, which a
 /// terminal shows as the next step.
-void add_patch(Document& document, const Advice& advice) {
-  if (!advice.patch()) return;
-  const ScriptPatch& patch = *advice.patch();
+void add_patch(Document& document, const Advice& advice, const ShownUnit& time) {
+  const auto checked = std::ranges::count_if(advice.edits, &PricedEdit::is_gain_checked);
+  if (checked == 0) return;
+  std::string text =
+      "Captured with " + (checked == 1 ? "row 1" : "rows 1 to " + std::to_string(checked)) +
+      ": three steps have the same parameter groups, gradient reductions and batches.";
+  const ScriptPatch* const patch = advice.patch();
   const std::string rows = patched_rows_text(advice);
-  std::string words;
-  for (const std::string& word : command_changes(patch)) append_item(words, " and ", word);
-  std::string grounds;
-  for (std::size_t i = 0; i < advice.edits.size() && advice.edits[i].patch; ++i)
-    grounds +=
-        " Row " + std::to_string(i + 1) + ": " + std::string(grounds_of(advice.edits[i])) + ".";
-  document.paragraph(
-      "With " + rows +
-      ", three captured steps have the same parameter groups, gradient reductions "
-      "and batches." +
-      grounds +
-      " Later steps were only searched for known risks, so compare a short run's losses." +
-      (words.empty() ? "" : " Your command needs " + words + "."));
-  if (!patch.file.empty() && document.shows(Detail::kPage))
-    document.command("Apply " + rows, patch.apply_command);
+  if (patch) {
+    text += " The patch has only " + rows + ", and alone gives a step of " +
+            time.text(patch->step_time.value()) + ".";
+    if (!patch->diff.empty())
+      text += " Its code was computed on the CPU at a small size, with the same results.";
+    if (const std::vector<std::string> words = command_changes(*patch); !words.empty())
+      text += " Your command needs " + joined_with_and(words) + ".";
+  }
+  if (!std::ranges::all_of(advice.edits,
+                           [](const PricedEdit& row) { return row.patch.has_value(); }))
+    text += std::string(patch ? " Make the other edits" : " There is no patch: make the edits") +
+            " by hand, and compare the losses of a run.";
+  document.paragraph(text);
+  if (patch && !patch->file.empty() && document.shows(Detail::kPage))
+    document.command("Apply " + rows, patch->apply_command);
 }
 
 void add_edits(Document& document, const Advice& advice) {
   const ShownUnit time = unit_of_step(advice.edited().step_time);
   document.table(edits_table(advice, time));
   document.gap();
-  std::string rounded;
   for (std::size_t count = 0; const PricedEdit& row : advice.edits) {
     const std::string number = std::to_string(++count);
     std::string note = caveats_of(row);
-    const Need need = row.edit.numerics >= Numerics::kPrecision ? Need::kEssential
-                      : note.empty()                            ? Need::kMedium
-                                                                : Need::kHigh;
-    if (!row.patch) append_item(note, " ", row.edit.how);
+    const bool has_risk = row.edit.numerics >= Numerics::kPrecision || !row.edit.caveat.empty();
+    const Need need = has_risk ? Need::kEssential : note.empty() ? Need::kMedium : Need::kHigh;
+    append_item(note, " ", row.patch ? row.edit.patch_note : row.edit.how);
     append_item(note, " ", row.edit.caveat);
     for (const PricedEdit& other : row.alternatives) {
       const double before = other.after.step_time.value() * other.speedup;
@@ -181,12 +175,8 @@ void add_edits(Document& document, const Advice& advice) {
               ".");
     }
     if (!note.empty()) document.optional(need).paragraph("(" + number + ") " + note);
-    if (row.edit.numerics == Numerics::kRounding && row.why_no_patch.empty())
-      append_item(rounded, ", ", number);
   }
-  if (!rounded.empty())
-    document.optional(Need::kMedium).paragraph("Meant to change only rounding: " + rounded + ".");
-  add_patch(document, advice);
+  add_patch(document, advice, time);
 }
 
 void write_outcome(JsonWriter& json, const ScriptOutcome& outcome) {
@@ -231,6 +221,7 @@ void write_patch(JsonWriter& json, const ScriptPatch& patch) {
     json.member("folder", patch.folder);
   }
   if (!patch.last.own_switch.empty()) json.member("own_switch", patch.last.own_switch);
+  json.member("expected_step_time_s", patch.step_time.value());
   write_list(json, "command_changes", command_changes(patch));
   json.end_object();
 }
@@ -256,10 +247,12 @@ void write_members(JsonWriter& json, const PricedEdit& row) {
   json.member("speedup_low", row.least_speedup);
   json.member("speedup_high", row.max_speedup);
   json.member("is_firm", row.is_firm());
+  json.member("is_gain_checked", row.is_gain_checked);
   json.member("is_checked", row.patch.has_value());
   json.member("is_computed", is_computed(row));
   if (row.patch) write_patch(json, *row.patch);
   if (!row.why_no_patch.empty()) json.member("why_no_patch", row.why_no_patch);
+  if (!row.own_switch.empty()) json.member("own_switch", row.own_switch);
   write_edits(json, "alternatives", row.alternatives);
 }
 
@@ -297,9 +290,10 @@ std::string advice_headline(const Advice& advice) {
 }
 
 std::string patched_rows_text(const Advice& advice) {
-  const auto count = std::ranges::count_if(
-      advice.edits, [](const PricedEdit& row) { return row.patch.has_value(); });
-  return count == 1 ? "row 1" : "rows 1 to " + std::to_string(count);
+  std::vector<std::string> numbers;
+  for (std::size_t i = 0; i < advice.edits.size(); ++i)
+    if (advice.edits[i].patch) numbers.push_back(std::to_string(i + 1));
+  return (numbers.size() == 1 ? "row " : "rows ") + joined_with_and(numbers);
 }
 
 std::string edits_text(const Advice& advice) {

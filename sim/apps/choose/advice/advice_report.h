@@ -16,7 +16,7 @@ std::string advice_headline(const Advice& advice);
 /// each with its source lines.
 std::string edits_text(const Advice& advice);
 
-/// Returns the rows that Advice::patch() covers, such as "rows 1 to 3".
+/// Returns the rows that Advice::patch() covers, such as "rows 2 and 5".
 std::string patched_rows_text(const Advice& advice);
 
 /// Appends the advice to `document`: the table of edits, a note on each edit, and the list of

@@ -20,10 +20,13 @@ inline constexpr std::string_view kNumericsNames[] = {"same", "rounding", "preci
 /// and a value.
 inline constexpr std::string_view kSetArgument = "argument", kSetVariable = "variable";
 
+/// The actions that rewrite a computation in the source. A check computes both versions.
+inline constexpr std::string_view kFuseAttention = "sdpa", kUseForeach = "foreach";
+
 /// One change that a program can make to the script.
 struct ScriptChange {
-  /// One of the two actions above, or a key of ACTIONS in tools/python/stepcast_capture/edits/
-  /// patch.py. The function that it names there documents the lines and the arguments.
+  /// One of the four actions above, or one that is only applied in memory, by syntax_changes.py or
+  /// in_memory.py in tools/python/stepcast_capture. Its function documents the lines and arguments.
   std::string_view action;
   std::vector<SourceLocation> lines;  ///< lines of one file
   std::vector<std::string> arguments = {};
@@ -36,11 +39,12 @@ struct Edit {
   std::string change;
   /// Instructions for making the edit by hand, in complete sentences.
   std::string how = {};
-  /// What the user must know even if a patch makes the edit, in complete sentences.
+  std::string patch_note = {};  ///< what replaces `how` once the edit has a patch
+  /// The risks of the edit, in complete sentences. The user must know them however it is made.
   std::string caveat = {};
   Numerics numerics = Numerics::kSame;
-  /// The changes that make this edit, from which `explain --check` builds its patch. Empty if the
-  /// edit can only be made by hand.
+  /// The changes that make this edit, with which `explain --check` captures the script. Empty if
+  /// the edit can only be made by hand.
   std::vector<ScriptChange> changes = {};
   /// Whether the edit is meant to change collectives other than the last reduction of gradients.
   bool changes_collectives = false;

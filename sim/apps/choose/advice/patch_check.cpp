@@ -1,5 +1,6 @@
 #include "sim/apps/choose/advice/patch_check.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "sim/apps/choose/advice/same_training.h"
@@ -32,16 +33,6 @@ std::string difference_between(const EditedScript& before, const EditedScript& a
 
 }  // namespace
 
-std::string why_by_hand(const Edit& edit) {
-  if (edit.rule == "shard_optimizer")
-    return "no check shows that all ranks always make the same update, and never read its state";
-  if (edit.rule == "fsdp_wrap")
-    return "no check shows that a block's weights are used only during its call";
-  if (edit.rule == "channels_last")
-    return "no check shows that all code accepts tensors with other strides";
-  return "it has to be made by hand";
-}
-
 CheckedEdit PatchCheck::check(const EditedScript& script, const Edit& edit) const {
   CheckedEdit checked;
   try {
@@ -50,31 +41,49 @@ CheckedEdit PatchCheck::check(const EditedScript& script, const Edit& edit) cons
     return {.reason = first_line(error)};
   }
   try {
-    ScriptPatch with_rule = checked.patch;
-    with_rule.variables.emplace_back("STEPCAST_CHECKED_RULE", edit.rule);  // for compile_calls.py
-    checked.script.emplace(scenario_, patcher_.capture(with_rule));
+    ScriptPatch all = checked.patch;
+    if (all.last.is_offered) {  // The patch is computed as the user would apply it.
+      ScriptPatch alone = all;
+      alone.unoffered = {};
+      checked.patched.emplace(scenario_, patcher_.capture(alone));
+      all.last = {};
+    }
+    if (checked.patched && all.unoffered.in_memory.empty() && all.unoffered.arguments.empty())
+      checked.script = checked.patched;
+    else
+      checked.script.emplace(scenario_, patcher_.capture(all));
   } catch (const Error& error) {
     const std::string_view code = error.problems().front().code;
     if (code == kPatchDiffersCode)
       return {.reason = "it would change the training: " + first_line(error), .has_failed = true};
     if (code == kPatchNotComputedCode) return {.reason = first_line(error)};
     if (error.kind() == ErrorKind::kUnsupported)
-      return {.reason = "the patched script cannot be captured: " + first_line(error)};
-    return {.reason = "the patched script fails: " + first_line(error), .has_failed = true};
+      return {.reason = "the edited script cannot be captured: " + first_line(error)};
+    return {.reason = "the edited script fails: " + first_line(error), .has_failed = true};
   }
   if (const std::string difference = difference_between(script, *checked.script, edit);
       !difference.empty())
     return {.reason = "it would change the training: " + difference, .has_failed = true};
   if (checked.script->first_rank().header().has_warning(kGuessedValueCode) &&
       !script.first_rank().header().has_warning(kGuessedValueCode))
-    return {.reason = "the patched script acts on a value that its capture has to guess"};
+    return {.reason = "the edited script acts on a value that its capture has to guess"};
   return checked;
 }
 
 const ScriptPatch& PatchCheck::accept(ScriptPatch patch, const std::string& name) {
   patch_ = std::move(patch);
-  if (!patch_.diff.empty()) patcher_.save(patch_, name);
+  if (!patch_.last.comparing_hunks.empty()) {
+    patcher_.save(patch_, name);
+    offered_files_.push_back(patch_.file);
+  }
   return patch_;
+}
+
+std::vector<std::string> PatchCheck::other_files() const {
+  std::vector<std::string> files = patcher_.saved_files();
+  std::erase_if(
+      files, [&](const std::string& file) { return std::ranges::count(offered_files_, file) > 0; });
+  return files;
 }
 
 Edit PatchCheck::in_users_lines(Edit edit) const {

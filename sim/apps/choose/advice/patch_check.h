@@ -1,8 +1,9 @@
-// Makes one edit after another as a patch, captures the patched script, and verifies its record.
+// Makes one edit after another, as a patch or in memory, and verifies the capture with each.
 #pragma once
 
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "sim/apps/choose/advice/edited_script.h"
 #include "sim/apps/choose/advice/script_patch.h"
@@ -10,16 +11,15 @@
 namespace stepcast::advice {
 
 struct CheckedEdit {
-  std::optional<EditedScript> script = {};  ///< the capture of the patched script, if it has passed
+  std::optional<EditedScript> script = {};  ///< the capture of the edited script, if it has passed
+  /// If the edit is offered as a patch: the capture with nothing but the offered changes.
+  std::optional<EditedScript> patched = {};
   ScriptPatch patch = {};
   /// Without a script: why there is none, and whether that shows the edit to be wrong. Otherwise it
   /// only could not be tested.
   std::string reason = {};
   bool has_failed = false;
 };
-
-/// Returns why an edit that lists no changes has no patch, as a clause.
-std::string why_by_hand(const Edit& edit);
 
 class PatchCheck {
  public:
@@ -31,8 +31,11 @@ class PatchCheck {
   EditedScript capture() const { return {scenario_, patcher_.capture(patch_)}; }
   /// Checks `edit`, which was found in `script`, the capture with the accepted edits.
   CheckedEdit check(const EditedScript& script, const Edit& edit) const;
-  /// Makes `patch` the base of later edits, and returns it after saving it as `name`.
+  /// Makes `patch` the base of later edits, and returns it. If its last edit has changed the diff,
+  /// saves that as `name`.
   const ScriptPatch& accept(ScriptPatch patch, const std::string& name);
+  /// Returns the patch files beside the saved ones that this check has not offered.
+  std::vector<std::string> other_files() const;
   /// Returns `edit` with the lines that its sources have in the user's files.
   Edit in_users_lines(Edit edit) const;
 
@@ -40,6 +43,7 @@ class PatchCheck {
   const Scenario& scenario_;
   const ScriptPatcher& patcher_;
   ScriptPatch patch_;
+  std::vector<std::string> offered_files_;
 };
 
 }  // namespace stepcast::advice

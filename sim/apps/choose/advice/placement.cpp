@@ -33,9 +33,10 @@ void set_keyword(Edit& edit, const EditableStep& step, const std::string& name,
   std::vector<SourceLocation> own = all;
   std::erase_if(own, [](const SourceLocation& source) { return source.is_in_library(); });
   edit.sources = own.empty() ? std::vector{all.front()} : own;
-  for (const SourceLocation& source : own)
-    edit.changes.push_back({"keyword", {source}, {name + " *", keyword, value}});
-  if (!own.empty()) return;
+  if (!own.empty()) {
+    edit.changes.push_back({"keyword", {}, {name, keyword, value}});
+    return;
+  }
   if (!all.front().has_path("transformers/hf_argparser.py")) {
     edit.how = all.front().library_name() + " builds the " + name + ", so set " + keyword +
                " in its configuration. " + edit.how;
@@ -49,12 +50,10 @@ void set_keyword(Edit& edit, const EditableStep& step, const std::string& name,
   if (edit.how.ends_with(' ')) edit.how.pop_back();
 }
 
-void insert_code(Edit& edit, const SourceLocation& before, const std::string& code,
-                 const std::string& import) {
+void insert_code(Edit& edit, const SourceLocation& before, const std::string& code) {
   if (std::ranges::count(edit.sources, before.text, &SourceLocation::text) == 0)
     edit.sources.push_back(before);
   edit.changes.push_back({"insert", {before}, {code}});
-  if (!import.empty()) edit.changes.back().arguments.push_back(import);
 }
 
 std::vector<std::size_t> main_models(const EditableStep& step) {

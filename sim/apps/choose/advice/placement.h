@@ -24,15 +24,13 @@ struct Wording {
 };
 std::string worded_for(const EditableStep& step, const Wording& wording);
 
-/// Makes `edit` pass `keyword`, with the Python expression `value`, to the constructor of the class
+/// Makes `edit` pass `keyword`, with the Python literal `value`, to the constructor of the class
 /// `name`. If a library calls that constructor, the edit says so instead.
 void set_keyword(Edit& edit, const EditableStep& step, const std::string& name,
                  const std::string& keyword, const std::string& value);
 
-/// Makes `edit` insert the statement `code`, which may need the statement `import`, before the
-/// statement at `before`.
-void insert_code(Edit& edit, const SourceLocation& before, const std::string& code,
-                 const std::string& import = "");
+/// Makes `edit` run the statement `code` before the statement at `before`.
+void insert_code(Edit& edit, const SourceLocation& before, const std::string& code);
 
 /// Returns the models that run a notable share of the forward pass's operators, as indices into
 /// EditSites::models, the largest first. Loss modules do not count.

@@ -1,46 +1,38 @@
-"""Replaces hand-written attention by scaled_dot_product_attention (SDPA).
+"""Adds a branch with scaled_dot_product_attention (SDPA) to hand-written attention, which stays as the other branch.
 
-It follows the scores through the statements from the GEMM of the queries and keys to the GEMM with the values. It
-accepts only steps that SDPA computes too: scaling, masks, biases, casts, one softmax over the keys, and dropout.
+It follows the scores through the statements from the GEMM of the queries and keys to the GEMM with the values, and
+accepts only scaling, Boolean masks, casts, one softmax over the keys, and dropout. It reads nothing but these
+statements' function: fused_attention() in guards.py tests the operands in every call, and gets each mask as it is then.
 """
 from __future__ import annotations
 
 import ast
-import dataclasses
-import math
 import re
 from typing import Any
 
-from stepcast_capture.edits.causal_masks import HIDES, constant, has_only_zeros_and_ones, triangle
-from stepcast_capture.edits.effects import VIEWS, PureCode, is_known_call
-from stepcast_capture.edits.program import changed_by, enclosing, is_gemm, is_stored, nodes_in, origins_of
-from stepcast_capture.edits.source import (ATOMS, NoPatch, Source, ancestors, called_name, library_path, name_of,
-                                           names_in, parent_of, variables_in)
+from stepcast_capture.edits.program import Program
+from stepcast_capture.edits.source import (ATOMS, NoPatch, Source, ancestors, called_name, enclosing, is_stored,
+                                           library_path, name_of, names_in, nodes_in, parent_of, variables_in)
 
-CASTS = ("float", "to", "type", "type_as", "contiguous", "half", "bfloat16")
-SWAPS_LAST_TWO = (r"transpose\((-[12], -[12]|[23], [23])\)", r"permute\(0, 1, 3, 2\)")
-SWAPS_LAST_TWO_OF_THREE = (r"transpose\((-[12], -[12]|[12], [12])\)", r"permute\(0, 2, 1\)")
-REPLACES_MODULES = ("setattr", "__setattr__", "add_module", "register_module", "set_submodule", "_modules")
+CASTS = {"float": "", "contiguous": "", "half": "torch.float16", "bfloat16": "torch.bfloat16"}
+SWAPS_LAST_TWO = {4: r"\.(mT|transpose\((-1, -2|-2, -1|2, 3|3, 2)\)|permute\(0, 1, 3, 2\))$",
+                  3: r"\.(mT|transpose\((-1, -2|-2, -1|1, 2|2, 1)\)|permute\(0, 2, 1\))$"}
 # The sizes of the scores that the queries or the keys have too.
 SIZE = r"(?:size\(|shape\[)-([12])[)\]]"
+# The functions and methods whose calls may be reordered, since they have no effect and draw no random numbers.
+PURE = """size dim len float int bool max min hasattr getattr isinstance sqrt pow finfo view reshape flatten unflatten
+    squeeze unsqueeze transpose permute expand expand_as repeat repeat_interleave contiguous to type_as rearrange arange
+    ones zeros full ones_like tril triu eq ne logical_not normalize""".split()
+# SDPA has neither a double backward pass nor forward-mode derivatives, and its forward pass cannot foresee them.
+DIFFERENTIATES_AGAIN = r"(torch\.(func|autograd\.(functional|forward_ad|grad(grad)?check|grad$))|functorch)\b"
+READS_VARIABLES = ("locals", "vars", "eval", "exec", "_getframe", "currentframe")
 
 
-@dataclasses.dataclass(frozen=True)
-class Mask:
-    node: Any
-    hides_where: bool | None  # the value of a Boolean mask that hides a score; None for a bias that is added
-    statement: Any  # the statement that applies it
-    fill: float  # the value of a hidden score
-    is_number: bool  # whether it has zeros and ones in place of Booleans
-
-
-def _operands(node: Any) -> tuple[Any, list[Any]]:
-    """Returns the tensor and the other arguments of both x.f(a) and torch.f(x, a)."""
-    function = node.func
-    is_method = isinstance(function, ast.Attribute) and \
-        not re.fullmatch(r"torch|th|F|(torch\.)?nn\.functional|functional", ast.unparse(function.value))
-    arguments = [function.value, *node.args] if is_method else list(node.args)
-    return (arguments[0], arguments[1:]) if arguments else (None, [])
+def _operands(call: Any) -> tuple[Any, list[Any]]:
+    """Returns the tensor and the other arguments of both x.f(a) and torch.f(x, a), or None for another function."""
+    if library_path(call.func).startswith("torch."):
+        return next(iter(call.args), None), call.args[1:]
+    return getattr(call.func, "value", None), call.args
 
 
 def _keyword(call: ast.Call, name: str, otherwise: list[Any]) -> Any:
@@ -48,246 +40,223 @@ def _keyword(call: ast.Call, name: str, otherwise: list[Any]) -> Any:
 
 
 def _atom(code: str) -> str:
-    return code if isinstance(ast.parse(code, mode="eval").body, ATOMS) else f"({code})"
+    is_atom = isinstance(ast.parse(code, mode="eval").body, (*ATOMS, ast.Constant, ast.List))
+    return code if is_atom else f"({code})"
+
+
+def _reject(node: ast.AST) -> NoPatch:
+    return NoPatch(f"SDPA has no known equivalent of `{ast.unparse(node).splitlines()[0][:60]}`")
 
 
 class Attention:
-    def __init__(self, source: Source, dimensions: int) -> None:
-        self._source, self._dimensions = source, dimensions
+    def __init__(self, source: Source, program: Program, statements: list[Any], dimensions: int) -> None:
+        self._source, self._program, self._statements, self._dimensions = source, program, statements, dimensions
         self._scores: set[str] = set()  # the variables that hold the scores or the probabilities
         self._latest = ""  # the one among them that was assigned last
         self._statement: Any = None
-        self._is_conditional = self._has_softmax = False
-        self._query = self._key = self._scale = self._dropout = ""
-        self._factor = ""  # a variable by which the result of SDPA is multiplied
-        # The variables that the call of SDPA reads in place of earlier statements, with the first such line.
-        self._read: dict[str, int] = {}
+        self._branches: list[tuple[Any, bool]] = []  # the tests around that statement, and their values
+        self._has_softmax = False
+        self._query = self._key = self._value = ""
+        self._arguments: dict[str, str] = {}  # of fused_attention()
+        self._lists: dict[str, list[str]] = {"fills": [], "linears": [], "dtypes": []}
+        self._masks: list[tuple[Any, str]] = []  # each mask that is True where it hides, with its statement
         self._steps: list[Any] = []  # the statements that compute the scores
-        self._masks: list[Mask] = []
 
-    def fuse(self, statements: list[Any]) -> None:
-        *earlier, last = statements
-        own = [each for each in earlier if self._follow(each)]
-        gemm, value = self._values_gemm(last)
-        kept = [each for each in earlier if each not in own]
-        self._require_same_operands(earlier)
-        source, mark = self._source, self._source.compare_with(
-            "\n".join([*map(ast.unparse, earlier), f"result = {ast.unparse(gemm)}"]),
-            triangles=self._triangles(statements))
-        source.insert_before(statements[0], [mark])
-        query, masks = self._mask_arguments(own, last)
-        arguments = [query, self._key, source.text(value)]
-        if self._dimensions == 3:  # The fused kernels take only four dimensions.
-            arguments = [f"{_atom(each)}[None]" for each in arguments]
-        arguments += masks + [f"dropout_p={self._dropout}"] * bool(self._dropout) + [f"scale={self._scale or '1.0'}"]
-        indent = f"\n{source.indent_of(last)}{source.indent_unit()}"
-        listed = indent + f",{indent}".join([", ".join(arguments[:3]), *arguments[3:]])
-        call = f"{source.alias_of('torch.nn.functional')}.scaled_dot_product_attention({listed})"
-        call = self._without_scores(call) + "[0]" * (self._dimensions == 3)
-        call = f"{call}.mul({self._factor})" if self._factor else call
-        if not self._is_transposed_next(gemm):  # SDPA's result has other strides, and its backward pass reads it.
-            call += f".clone(memory_format={source.alias_of('torch')}.contiguous_format)"
-        source.pieces[-1]["new"] = f"result = {call}"
-        source.insert_before(last, [mark])
-        source.replace(gemm, call)
-        for name in names_in([*kept, last]):
-            if name.id in self._scores and (read := self._metadata(name)) and gemm not in ancestors(name):
-                source.replace(read, self._without_scores(ast.unparse(read)))
-        self._drop_scores(statements, gemm)
+    def fuse(self) -> None:
+        source, (*earlier, last) = self._source, self._statements
+        gemm, probabilities, value = self._values_gemm(last)
+        self._value = ast.unparse(value)
+        for statement in earlier:
+            self._follow(statement)
+        self._statement = last
+        self._step(probabilities)
+        if not self._has_softmax or self._uses_scores(value):
+            raise _reject(last)
+        self._accept_calls([value, *(node for node in ast.walk(last) if isinstance(node, ast.Call) and
+                                     (node.end_lineno, node.end_col_offset) <= (gemm.lineno, gemm.col_offset))])
+        self._require_unused_scores(gemm)
+        attend, masks = source.unused_name("attend", last), source.unused_name("masks", last)
+        lists = {name: f"[{', '.join(items)}]" for name, items in self._lists.items() if items}
+        arguments = [f"{self._query}, {self._key}" + ", dims=3" * (self._dimensions == 3),
+                     *(f"{name}={code}" for name, code in {**self._arguments, **lists}.items())]
+        start = [f"{attend} = {source.guard('fused_attention')}(",
+                 *source.indented([f"{self._without_scores(each)}," for each in arguments]), ")"]
+        call = f"{attend}({source.text(value)}{f', *{masks}' * bool(self._masks)})"
+        fused = [f"{masks} = []"] * bool(self._masks) + [
+            self._without_scores(line) for line in (*self._rewritten(earlier, masks), *self._appends(last, masks))]
+        ending = ast.unparse(last).replace(ast.unparse(gemm), call)
+        start[0] = source.comparison(
+            old="\n".join([*map(ast.unparse, earlier), f"result = {ast.unparse(gemm)}"]),
+            new="\n".join([*start, *fused, f"result = {call}"]), premise=attend) + start[0]
+        source.replace_statements(self._statements, [
+            *start, f"if {attend} is not None:", *source.indented([*fused, self._without_scores(ending)]),
+            "else:", *source.indented(source.lines_of(self._statements))])
 
-    def _is_transposed_next(self, gemm: Any) -> bool:
-        result = variables_in(getattr(parent_of(gemm), "targets", []), ast.Store)
-        uses = [use for use in names_in(self._source.scope_of(gemm)) if use.id in result and use.lineno > gemm.lineno]
-        user = parent_of(min(uses, key=lambda use: use.lineno, default=gemm))
-        return (name_of(user) or called_name(user)) in ("transpose", "permute", "rearrange")
+    def _appends(self, statement: Any, masks: str) -> list[str]:
+        return [f"{masks}.append({text})" for owner, text in self._masks if owner is statement]
 
-    def _require_same_operands(self, statements: list[Any]) -> None:
-        """SDPA reads its operands later than the script did, so the statements that stay may only assign other
-        variables."""
-        for node in nodes_in(statements):
-            if (node if isinstance(node, ast.stmt) else enclosing(node, ast.stmt)) in self._steps:
+    def _rewritten(self, statements: list[Any], masks: str) -> list[str]:
+        """Returns the lines of `statements` without the scores. Each mask is computed where the script applied it."""
+        source, lines = self._source, []
+        for statement in statements:
+            if not isinstance(statement, ast.If):
+                lines += self._appends(statement, masks) if statement in self._steps else [ast.unparse(statement)]
                 continue
-            if isinstance(node, ast.stmt) and not isinstance(node, (ast.Assign, ast.If, ast.Assert, ast.Raise)) or \
-                    changed_by(node) or isinstance(node, ast.Name) and is_stored(node) and \
-                    node.lineno > self._read.get(node.id, math.inf):
-                raise NoPatch("an operand of the attention is changed between its two GEMMs, or may be")
-        PureCode(self._source.program, "may change an operand of the attention between its two GEMMs").accept(
-            node for node in nodes_in(statements) if isinstance(node, ast.Call) and
-            enclosing(node, ast.stmt) not in self._steps)
-        if self._scores & self._read.keys() - {name.id for name in names_in(statements) if self._metadata(name)}:
-            raise NoPatch("the scores replace an operand of the attention")
+            body, otherwise = self._rewritten(statement.body, masks), self._rewritten(statement.orelse, masks)
+            if body or otherwise:
+                lines += [f"if {ast.unparse(statement.test)}:", *source.indented(body or ["pass"]),
+                          *(["else:", *source.indented(otherwise)] if otherwise else [])]
+        return lines
 
-    def _triangles(self, statements: list[Any]) -> dict[str, list[str]]:
-        """Returns the masks that exist before `statements` and that the source shows to be triangular."""
-        assigned = variables_in(statements, ast.Store)
-        return {ast.unparse(node): [str(float(each)) for each in matrix] for node in nodes_in(statements)
-                if isinstance(node, (ast.Name, ast.Attribute)) and not variables_in(node) & assigned and
-                (matrix := triangle(self._source.program, node)) and matrix[0] != matrix[1]}
+    def _require_unused_scores(self, gemm: Any) -> None:
+        """The branch with SDPA does not assign the scores, so no other code of the function may read or return them."""
+        first, last = self._statements[0], self._statements[-1]
+        function, block, inside = enclosing(last), self._source.block_of(last), nodes_in([*self._statements[:-1], gemm])
 
-    def _drop_scores(self, statements: list[Any], gemm: Any) -> None:
-        """Later code may only return the scores, to callers that ignore them."""
-        source, program, last = self._source, self._source.program, statements[-1]
-        function, block = source.scope_of(last), source.block_of(last)
-        inside, returned = set(nodes_in([*statements[:-1], gemm])), set()
-        for name in names_in(function):
-            if name.id not in self._scores or name in inside or last in ancestors(name) and self._metadata(name) or \
-                    name.lineno < statements[0].lineno and not enclosing(last, (ast.For, ast.While)) and \
-                    enclosing(name, (ast.FunctionDef, ast.Lambda)) is function:
-                continue
-            if any(isinstance(each, ast.Assign) and name.id in variables_in(each.targets, ast.Store) and
-                   (each.end_lineno or 0) < name.lineno for each in block[block.index(last):]):
-                continue
-            items = parent_of(name)
-            if not isinstance(items, ast.Tuple) or not isinstance(parent_of(items), ast.Return):
-                program.forbid([enclosing(name, ast.stmt)], "uses the attention weights, which SDPA does not compute")
-            calls = list(program.calls_of(function))
-            program.forbid([*(call for call in calls if not program.ignores_result(call, items.elts.index(name))),
-                            *program.mentions("register_forward_hook")] if calls else [parent_of(items)],
-                           "may use the attention weights, which SDPA does not compute")
-            returned.add(name.id)
-        if returned:
-            source.insert_before(last, [f"{' = '.join(sorted(returned))} = None  # SDPA does not compute it."])
+        def reads_scores(node: Any) -> bool:
+            if not isinstance(node, ast.Name) or node.id not in self._scores or node in inside:
+                return bool(self._scores & set(getattr(node, "names", ()))) or called_name(node) in READS_VARIABLES
+            is_assigned = isinstance(node.ctx, ast.Store) and not isinstance(parent_of(node), ast.AugAssign)
+            is_earlier = node.lineno < first.lineno and not enclosing(last, (ast.For, ast.While))
+            is_replaced = any(isinstance(each, ast.Assign) and node.id in variables_in(each.targets, ast.Store) and
+                              (each.end_lineno or 0) < node.lineno <= block[-1].end_lineno
+                              for each in block[block.index(last):])
+            return enclosing(node, (ast.FunctionDef, ast.Lambda, ast.GeneratorExp)) is not function or not (
+                is_assigned or is_earlier or is_replaced or last in ancestors(node) and self._is_metadata(node))
 
-    def _reads_later(self, *nodes: Any) -> None:
-        """Notes expressions that the patch evaluates later than the script did, and maybe more often."""
-        program = self._source.program
+        self._program.forbid((node if isinstance(node, ast.stmt) else enclosing(node, ast.stmt)
+                              for node in ast.walk(function) if reads_scores(node)),
+                             "uses the attention weights, which SDPA does not compute")
+
+    def _is_pure(self, call: Any) -> bool:
+        name = called_name(call)
+        return name in PURE and name not in self._program.functions and \
+            name_of(getattr(call.func, "value", None)) != "self"
+
+    def _accept_calls(self, nodes: list[Any]) -> None:
+        """Accepts code that runs before SDPA, although the script ran it after some of the attention."""
         for node in nodes_in(nodes):
-            if isinstance(node, ast.Call) and (not is_known_call(program, node) or
-                                               re.match("rand|dropout", called_name(node))) or \
-                    isinstance(node, ast.Attribute) and program.definitions(node.attr):
-                raise self._reject(node)
-        for name in names_in(list(nodes)):
-            self._read.setdefault(name.id, name.lineno)
+            if isinstance(node, ast.Call) and not self._is_pure(node):
+                if name_of(getattr(node.func, "value", None)) != "self" or self._branches:
+                    raise _reject(node)
+                self._lists["linears"].append(self._early(node.func))
+            elif is_stored(node) and (isinstance(node, (ast.Attribute, ast.Subscript)) or
+                                      name_of(node) in variables_in(ast.parse(f"{self._query}, {self._key}"))):
+                raise NoPatch("an operand of the attention is changed between its two GEMMs, or may be")
+
+    def _early(self, node: Any) -> str:
+        """Returns the text of an expression that the patch evaluates before the first GEMM."""
+        assigned = variables_in([each for each in nodes_in(self._statements) if isinstance(each, ast.Assign) and
+                                 (each.end_lineno or 0) < node.lineno], ast.Store)
+        for each in ast.walk(node):
+            if isinstance(each, ast.Call) and not self._is_pure(each) or isinstance(each, ast.NamedExpr) or \
+                    isinstance(each, ast.Name) and each.id in assigned and not self._is_metadata(each) or \
+                    isinstance(each, ast.Attribute) and each.attr in self._program.functions:
+                raise _reject(node)
+        return self._source.text(node)
+
+    def _conditional(self, code: str, otherwise: str) -> str:
+        """Returns an expression that is `code` if the current statement runs."""
+        tests = [("" if value else "not ") + _atom(self._early(test)) for test, value in self._branches]
+        return f"{_atom(code)} if {' and '.join(tests)} else {otherwise}" if tests else code
 
     def _uses_scores(self, node: ast.AST) -> bool:
-        return any(name.id in self._scores and not self._metadata(name) for name in names_in(node))
+        return any(name.id in self._scores and not self._is_metadata(name) for name in names_in(node))
 
-    def _metadata(self, name: ast.Name) -> Any:
-        """Returns the expression around `name` if that reads only its device, its dtype or one of its last two sizes,
-        for which the queries and the keys can stand in."""
-        return next((each for each in list(ancestors(name))[:2] if isinstance(each, ast.expr) and
-                     re.fullmatch(rf"{name.id}\.(device|dtype|{SIZE})", ast.unparse(each))), None)
+    def _is_metadata(self, name: ast.Name) -> bool:
+        """Returns whether `name` is the scores, of which only the device, the dtype or one of the last two sizes is
+        read. The queries and the keys can stand in for these."""
+        return name.id in self._scores and any(re.fullmatch(rf"{name.id}\.(device|dtype|{SIZE})", ast.unparse(each))
+                                               for each in list(ancestors(name))[:2] if isinstance(each, ast.expr))
 
     def _without_scores(self, line: str) -> str:
-        sizes = {"2": f"{_atom(self._query)}.size(-2)",
-                 "1": f"{_atom(self._key)}.size(-2)".replace(".mT.contiguous().size(-2)", ".size(-1)")}
+        sizes = {"2": f"{_atom(self._query)}.size(-2)", "1": f"{_atom(self._key)}.size(-2)"}
         for name in self._scores:
             line = re.sub(rf"(?<![\w.]){name}\.{SIZE}", lambda found: sizes[found[1]], line)
-        return re.sub(rf"(?<![\w.])({'|'.join(self._scores)})(?=\.(device|dtype)\b)", lambda _: _atom(self._query),
-                      line) if self._scores else line
+            line = re.sub(rf"(?<![\w.]){name}(?=\.(device|dtype)\b)", lambda _: _atom(self._query), line)
+        return line
 
-    def _reject(self, node: ast.AST) -> NoPatch:
-        return NoPatch(f"SDPA has no known equivalent of `{ast.unparse(node).splitlines()[0][:60]}`")
-
-    def _follow(self, statement: Any) -> bool:
-        """Adds what `statement` does to the scores. Returns False if it does not concern them."""
-        updates = isinstance(statement, ast.AugAssign) and ast.unparse(statement.target) in self._scores
-        if self._query and not updates and not self._uses_scores(statement) and \
-                not variables_in(statement, ast.Store) & self._scores:
-            return False
+    def _follow(self, statement: Any) -> None:
+        """Adds what `statement` does to the scores."""
         if isinstance(statement, ast.If) and self._query and not self._uses_scores(statement.test):
-            return self._follow_branch(statement)
+            self._accept_calls([statement.test])
+            for block, value in ((statement.body, True), (statement.orelse, False)):
+                self._branches.append((statement.test, value))
+                for each in block:
+                    self._follow(each)
+                self._branches.pop()
+            return
+        if self._query and isinstance(statement, (ast.Assign, ast.Assert, ast.Raise)) and \
+                not self._uses_scores(statement) and not variables_in(statement, ast.Store) & self._scores:
+            return self._accept_calls([] if isinstance(statement, ast.Raise) else [statement])
         self._statement = statement
         self._steps.append(statement)
-        if updates:
-            self._step(ast.BinOp(ast.Name(statement.target.id, ast.Load()), statement.op, statement.value))
-        elif isinstance(statement, ast.Expr) and called_name(statement.value).endswith("_"):
-            if not all(called_name(each).endswith("_") for each in ast.walk(statement)
-                       if isinstance(each, ast.Call) and self._uses_scores(each)):
-                raise self._reject(statement)
+        if isinstance(statement, ast.AugAssign) and ast.unparse(statement.target) == self._latest:
+            self._step(ast.BinOp(ast.Name(self._latest, ast.Load()), statement.op, statement.value))
+        elif isinstance(statement, ast.Expr) and called_name(statement.value).endswith("_") and all(
+                called_name(each).endswith("_") for each in ast.walk(statement)
+                if isinstance(each, ast.Call) and self._uses_scores(each)):
             self._step(statement.value)
-        elif isinstance(statement, ast.Assign) and len(statement.targets) == 1 and \
-                isinstance(statement.targets[0], ast.Name):
+        elif isinstance(statement, ast.Assign) and isinstance(target := statement.targets[0], ast.Name) and \
+                len(statement.targets) == 1 and (not self._branches or target.id == self._latest):
             self._step(statement.value)
-            if self._is_conditional and statement.targets[0].id != self._latest:
-                raise self._reject(statement)
-            self._latest = statement.targets[0].id
-            self._scores.add(self._latest)
+            self._latest = target.id
+            self._scores.add(target.id)
         else:
-            raise self._reject(statement)
-        return True
-
-    def _follow_branch(self, branch: Any) -> bool:
-        """Follows an `if` that applies a mask, a scale or dropout. Its other statements stay."""
-        outer, dropout, scale, has_softmax = self._is_conditional, self._dropout, self._scale, self._has_softmax
-        self._is_conditional = True
-        own = [each for each in (*branch.body, *branch.orelse) if self._follow(each)]
-        self._is_conditional = outer
-        if has_softmax != self._has_softmax:
-            raise self._reject(branch)
-        if (scale, dropout) != (self._scale, self._dropout):
-            if len(own) > 1 or branch.orelse or len(branch.body) > 1 or \
-                    any(isinstance(each, ast.Call) for each in ast.walk(branch.test)):
-                raise self._reject(branch)
-            self._reads_later(branch.test)
-        if scale != self._scale:
-            self._scale = f"{_atom(self._scale)} if {self._source.operand(branch.test)} else {scale or '1.0'}"
-        if dropout != self._dropout:
-            self._dropout = f"({self._dropout}) if {self._source.text(branch.test)} else 0.0"
-        return True
+            raise _reject(statement)
 
     def _step(self, node: Any) -> None:
         """Adds what the expression `node`, whose value is the scores or the probabilities, does to them."""
         if isinstance(node, ast.Name) and node.id == self._latest:
             return
         if not self._query and (operands := self._gemm(node, "{0}ac,{0}bc->{0}ab")):
-            return self._start(node, *operands)
-        if isinstance(node, ast.BinOp) and not self._has_softmax:
+            return self._start(*operands)
+        if isinstance(node, ast.BinOp):
             return self._arithmetic(node)
-        if not isinstance(node, ast.Call) or any(each.arg is None for each in node.keywords):
-            raise self._reject(node)
-        name = called_name(node).rstrip("_")
-        tensor, others = _operands(node)
-        if not library_path(node.func) and self._source.program.definitions(called_name(node)):
-            raise self._reject(node)
-        if name == "where" and len(others) == 2 and (constant(others[1]) or 0) <= HIDES:
+        if not isinstance(node, ast.Call) or any(each.arg in (None, "out") for each in node.keywords):
+            raise _reject(node)
+        name, (tensor, others) = called_name(node).rstrip("_"), _operands(node)
+        if name == "where" and len(others) == 2 and library_path(node.func):
             self._step(others[0])
-            return self._add_mask(node, tensor, False, constant(others[1]) or 0)
-        # A module of the model, such as self.attn_dropout, takes the scores as its only argument.
-        if len(node.args) == 1 and not node.keywords and (kind := self._module_kind(node.func)):
-            self._step(node.args[0])
-            module = self._source.text(node.func)
-            return self._softmax(node, -1) if kind == "Softmax" else \
-                self._drop(node, f"{module}.p if {module}.training else 0.0")
-        self._step(tensor or node.func)
-        if name == "masked_fill" and len(others) + len(node.keywords) == 2 and \
-                (fill := self._number(_keyword(node, "value", others[1:]))) <= HIDES:
-            self._add_mask(node, _keyword(node, "mask", others), True, fill)
-        elif name == "softmax":
-            self._softmax(node, constant(_keyword(node, "dim", others) or node))
+            return self._add_mask(node, f"~{self._source.operand(tensor)}", tensor, others[1])
+        if not (tensor and self._has_scores(tensor)):
+            return self._module(node)
+        self._step(tensor)
+        if name == "masked_fill" and len(others) + len(node.keywords) == 2:
+            mask = _keyword(node, "mask", others)
+            self._add_mask(node, self._source.text(mask), mask, _keyword(node, "value", others[1:]))
+        elif name == "softmax" and len(others) <= 1:
+            self._softmax(node, _keyword(node, "dim", others))
+            self._cast(_keyword(node, "dtype", []))
         elif name == "dropout" and (rate := _keyword(node, "p", others)):
             is_on = _keyword(node, "train", []) or _keyword(node, "training", others[1:])
-            self._reads_later(rate, is_on or rate)
-            self._drop(node, f"{self._source.operand(rate)} if {self._source.operand(is_on)} else 0.0" if is_on else
-                       self._source.text(rate))
-        elif name in ("mul", "div") and len(others) == 1 and not node.keywords and not self._has_softmax:
+            self._drop(node, f"{_atom(self._early(rate))} if {_atom(self._early(is_on))} else 0.0" if is_on else
+                       self._early(rate))
+        elif name in ("mul", "div") and len(others) == 1 and not node.keywords:
             self._multiply(node, others[0], "*" if name == "mul" else "/")
-        elif name not in CASTS or self._is_conditional and (others or node.keywords) or \
-                self._quantizes([*others, *(keyword.value for keyword in node.keywords)]):
-            raise self._reject(node)
+        elif name in ("to", "type", "type_as") and len(others) + len(node.keywords) == 1:
+            self._cast(_keyword(node, "dtype", others) or node, ".dtype" * (name == "type_as"))
+        elif name in CASTS and not others:
+            self._lists["dtypes"] += filter(None, [CASTS[name]])
+        else:
+            raise _reject(node)
 
-    def _quantizes(self, arguments: list[Any]) -> bool:
-        """Returns whether the arguments of a cast name an FP8 or integer dtype, directly or through a variable."""
-        values = [value for each in arguments if name_of(each) not in ("", "dtype")
-                  for value in self._source.program.values_of(each)]
-        return any(isinstance(each, ast.Attribute) and re.fullmatch(r"float[48]_\w+|u?int\d*|long|bool", each.attr)
-                   for each in arguments + values)
+    def _module(self, call: Any) -> None:
+        """Follows a module such as self.attn_dropout, which fused_attention() requires to be Softmax or Dropout."""
+        if len(call.args) != 1 or call.keywords:
+            raise _reject(call)
+        self._step(call.args[0])
+        if self._has_softmax:
+            return self._drop(call, self._early(call.func))
+        if library_path(getattr(call.func, "func", None)) == "torch.nn.Softmax":
+            return self._softmax(call, _keyword(call.func, "dim", call.func.args))
+        self._softmax(call, ast.Constant(-1))
+        self._arguments["softmax"] = self._early(call.func)
 
-    def _number(self, value: Any) -> float:
-        """Returns the value of a constant, or 0 if the source does not show it."""
-        return max(triangle(self._source.program, value) or [0])
-
-    def _module_kind(self, function: Any) -> str:
-        """Returns "Dropout" or "Softmax" if `function` can only be such a module of PyTorch, and otherwise ""."""
-        program = self._source.program
-        built = program.only_value(function) if isinstance(function, ast.Attribute) else function
-        if not (kind := called_name(built)) or program.definitions(kind) or \
-                built is not function and (any(program.reflection(REPLACES_MODULES)) or any(
-                    re.fullmatch(r"register_\w*ward\w*_hook", name_of(node)) or
-                    name_of(node) in ("forward", "__class__") and is_stored(node) for node in program.nodes)):
-            return ""
-        is_over_keys = constant(_keyword(built, "dim", built.args) or built) in (-1, self._dimensions - 1)
-        return kind if kind == "Dropout" or kind == "Softmax" and is_over_keys else ""
+    def _cast(self, target: Any, member: str = "") -> None:
+        own = [f"{each}.dtype" for each in (self._query, self._value, *self._scores)]
+        if target and ast.unparse(target) + member not in (*own, "torch.float32", "torch.float"):
+            self._lists["dtypes"].append(self._conditional(_atom(self._early(target)) + member, "torch.float32"))
 
     def _gemm(self, node: Any, equation: str) -> tuple[Any, Any, bool] | None:
         """Returns the operands of a batched GEMM, and whether it is an einsum with the given equation."""
@@ -296,205 +265,94 @@ class Attention:
         name = called_name(node)
         if name in ("matmul", "bmm") and not node.keywords and len(_operands(node)[1]) == 1:
             return _operands(node)[0], _operands(node)[1][0], False
-        if name != "einsum" or len(node.args) != 3 or not isinstance(getattr(node.args[0], "value", None), str):
+        if name != "einsum" or library_path(node.func) != "torch.einsum" or len(node.args) != 3 or \
+                not isinstance(getattr(node.args[0], "value", None), str):
             return None
         given, wanted = node.args[0].value.replace(" ", ""), equation.format("xy"[:self._dimensions - 2])
         # Two equations are the same if their letters repeat in the same pattern.
         if [given.index(letter) for letter in given] != [wanted.index(letter) for letter in wanted]:
-            raise self._reject(node)
+            raise _reject(node)
         return node.args[1], node.args[2], True
 
-    def _start(self, node: Any, query: Any, key: Any, is_einsum: bool) -> None:
-        self._query, self._key = self._source.text(query), self._source.text(key)
-        self._reads_later(query, key)
-        self._source.program.forbid((each for each in origins_of(node) if name_of(each) == "float" and
-                                     name_of(getattr(each, "value", None)) in variables_in(node)),
-                                    "may give the scores another dtype than the values, which SDPA rejects")
+    def _values_gemm(self, statement: Any) -> tuple[Any, Any, Any]:
+        """Returns the GEMM of the probabilities and the values in `statement`, and both operands."""
+        assigned = variables_in(self._statements[:-1], ast.Store)
+        for node in ast.walk(statement) if not hasattr(statement, "body") else ():
+            operands = self._gemm(node, "{0}ab,{0}bc->{0}ac")
+            if operands and (variables_in(operands[0]) & assigned or self._has_scores(operands[0])) and \
+                    not enclosing(node, (ast.Lambda, ast.GeneratorExp, ast.ListComp, ast.IfExp, ast.BoolOp)) and \
+                    ast.unparse(statement).count(ast.unparse(node)) == 1:
+                return node, operands[0], operands[1]
+        raise _reject(statement)
+
+    def _start(self, query: Any, key: Any, is_einsum: bool) -> None:
+        self._query, self._key = self._early(query), self._early(key)
         if is_einsum:
             return
-        swaps = SWAPS_LAST_TWO if self._dimensions == 4 else SWAPS_LAST_TWO_OF_THREE
-        if isinstance(key, ast.Attribute) and key.attr == "mT":
-            self._key = self._source.text(key.value)
-        elif isinstance(key, ast.Call) and isinstance(key.func, ast.Attribute) and \
-                any(re.search(rf"\.{each}$", ast.unparse(key)) for each in swaps):
-            self._key = self._source.text(key.func.value)
+        member = getattr(key, "func", key)
+        if isinstance(member, ast.Attribute) and re.search(SWAPS_LAST_TWO[self._dimensions], ast.unparse(key)):
+            self._key = self._source.text(member.value)
         else:  # The keys arrive transposed, and the fused kernels need their last dimension contiguous.
-            self._key = f"{self._source.operand(key)}.mT.contiguous()"
+            self._key = f"{_atom(self._key)}.mT.contiguous()"
 
     def _has_scores(self, node: ast.AST) -> bool:
-        return self._uses_scores(node) if self._query else any(map(is_gemm, ast.walk(node)))
+        return self._uses_scores(node) if self._query else any(
+            isinstance(each, ast.MatMult) or called_name(each) in ("matmul", "bmm", "einsum")
+            for each in ast.walk(node))
 
     def _arithmetic(self, node: Any) -> None:
         is_left = self._has_scores(node.left)
         scores, other = (node.left, node.right) if is_left else (node.right, node.left)
-        if self._uses_scores(other) or not is_left and not isinstance(node.op, (ast.Add, ast.Mult)):
-            raise self._reject(node)
-        if isinstance(node.op, ast.Sub):
-            return self._multiplied_mask(node)
-        self._step(scores)
-        if isinstance(node.op, ast.Add):
+        if isinstance(node.op, (ast.Add, ast.Sub)):
             # If a large finite value is added to all scores of a query, the fused kernels compute other gradients.
-            matrix = triangle(self._source.program, other)
-            if not (self._is_learned(other) or matrix and matrix[0] == 0):
-                self._source.program.forbid([other], "may hide all scores of a query, which SDPA treats differently")
-            self._add_mask(node, other, None, matrix[1] if matrix else -math.inf)
-        elif isinstance(node.op, (ast.Mult, ast.Div)):
-            self._multiply(node, other, "*" if isinstance(node.op, ast.Mult) else "/")
-        else:
-            raise self._reject(node)
-
-    def _multiplied_mask(self, node: Any) -> None:
-        """Follows `scores * mask - 1e10 * (1 - mask)`, as the original GPT-2 has it."""
-        if all(isinstance(getattr(each, "op", None), ast.Mult) for each in (node.left, node.right)):
-            mask = node.left.right
-            for large, inverse in ((node.right.left, node.right.right), (node.right.right, node.right.left)):
-                if ast.unparse(inverse) in (f"{one} - {ast.unparse(mask)}" for one in (1, 1.0)) and \
-                        -self._number(large) <= HIDES and has_only_zeros_and_ones(self._source.program, mask):
-                    self._step(node.left.left)
-                    return self._add_mask(node, mask, False, -self._number(large), is_number=True)
-        raise self._reject(node)
-
-    def _is_fixed_number(self, node: Any, depth: int = 0) -> bool:
-        """Returns whether `node` is computed only from constants, sizes and the arguments of a constructor."""
-        if isinstance(node, ast.Constant) or called_name(node) == "size" or name_of(node) == "shape":
-            return True
-        if isinstance(node, (ast.Name, ast.Attribute)):
-            values = self._source.program.values_of(node)
-            if getattr(enclosing(node), "name", "") == "__init__" and not ast.unparse(node).startswith("self."):
-                return not any(library_path(each).startswith("torch.") for each in nodes_in(values))
-            return len(values) == 1 and depth < 8 and self._is_fixed_number(values[0], depth + 1)
-        if isinstance(node, ast.Call):
-            return called_name(node) in ("sqrt", "float", "int") and bool(node.args) and \
-                self._is_fixed_number(node.args[0], depth)
-        return isinstance(node, (ast.BinOp, ast.UnaryOp, ast.BoolOp, ast.Subscript)) and all(
-            self._is_fixed_number(each, depth) for each in ast.iter_child_nodes(node) if isinstance(each, ast.expr))
-
-    def _is_learned(self, node: Any) -> bool:
-        """Returns whether a bias only selects and arranges the entries of a weight."""
-        if isinstance(node, ast.Subscript) or called_name(node) in VIEWS:
-            return self._is_learned(getattr(getattr(node, "func", node), "value", None))
-        value = self._source.program.only_value(node) if isinstance(node, (ast.Name, ast.Attribute)) else None
-        if value is not None and called_name(value) == "Parameter":
-            return not value.keywords and list(map(called_name, value.args)) in (["zeros"], ["randn"], ["empty"])
-        return value is not None and self._is_learned(value)
+            raise NoPatch(f"`{ast.unparse(other)[:60]}` may hide all scores of a query, which SDPA treats differently")
+        if not (isinstance(node.op, ast.Mult) or isinstance(node.op, ast.Div) and is_left):
+            raise _reject(node)
+        self._step(scores)
+        self._multiply(node, other, "*" if isinstance(node.op, ast.Mult) else "/")
 
     def _multiply(self, node: Any, factor: Any, operator: str) -> None:
-        # SDPA scales neither a bias nor a fill.
-        if any(mask.hides_where is None or mask.fill > -math.inf for mask in self._masks) or self._uses_scores(factor):
-            raise self._reject(node)
-        if not self._is_fixed_number(factor):
-            self._source.program.forbid([factor], "is not known to be a fixed number, which SDPA's scale must be")
-        self._reads_later(factor)
-        self._scale = self._source.text(factor) if operator == "*" and not self._scale else \
-            f"{f'({self._scale})' if self._scale else '1'} {operator} {self._source.operand(factor)}"
+        if self._has_softmax or self._uses_scores(factor):
+            raise _reject(node)
+        code, scale = self._conditional(self._early(factor), "1"), self._arguments.get("scale")
+        self._arguments["scale"] = code if operator == "*" and not scale else \
+            f"{_atom(scale or '1')} {operator} {_atom(code)}"
+        self._lists["fills"] = [f"{_atom(fill)} {operator} {_atom(code)}" for fill in self._lists["fills"]]
 
-    def _add_mask(self, node: Any, mask: Any, hides_where: bool | None, fill: float, is_number: bool = False) -> None:
-        if self._has_softmax or self._uses_scores(mask):
-            raise self._reject(node)
-        if any(each.fill != fill or fill > -math.inf and None in (hides_where, each.hides_where)
-               for each in self._masks):
-            raise NoPatch("its masks hide scores by different values, which matters if all keys of a query are hidden")
-        self._masks.append(Mask(mask, hides_where, self._statement, fill, is_number))
+    def _add_mask(self, node: Any, hides: str, mask: Any, fill: Any) -> None:
+        if self._has_softmax or self._uses_scores(mask) or self._uses_scores(fill):
+            raise _reject(node)
+        self._masks.append((self._statement, hides))
+        self._lists["fills"].append(self._early(fill))
 
-    def _softmax(self, node: Any, dimension: float | None) -> None:
-        if self._has_softmax or dimension not in (-1, self._dimensions - 1):
-            raise self._reject(node)
+    def _softmax(self, node: Any, dimension: Any) -> None:
+        if self._has_softmax or self._branches or \
+                ast.unparse(dimension or node) not in ("-1", str(self._dimensions - 1)):
+            raise _reject(node)
         self._has_softmax = True
 
     def _drop(self, node: Any, rate: str) -> None:
-        if self._dropout or not self._has_softmax:
-            raise self._reject(node)
-        self._dropout = rate
-
-    def _values_gemm(self, statement: Any) -> tuple[Any, Any]:
-        """Returns the GEMM of the probabilities and the values in `statement`, and the values."""
-        self._statement = statement
-        for node in ast.walk(statement) if not hasattr(statement, "body") else ():
-            operands = self._gemm(node, "{0}ab,{0}bc->{0}ac")
-            if operands and self._has_scores(operands[0]):
-                self._step(operands[0])
-                if self._has_softmax and not self._uses_scores(operands[1]):
-                    return node, operands[1]
-        raise self._reject(statement)
-
-    def _is_causal(self, mask: Mask) -> bool:
-        matrix = triangle(self._source.program, mask.node)
-        if matrix is None or mask.hides_where is None:
-            return matrix is not None and matrix[0] == 0 and matrix[1] <= HIDES
-        return (bool(matrix[0]), bool(matrix[1])) == (not mask.hides_where, mask.hides_where)
-
-    def _mask_text(self, mask: Mask, as_bias: bool) -> str:
-        """Returns a mask in the form that SDPA takes: True attends, or a bias in the dtype of the queries."""
-        node, source = mask.node, self._source
-        like = _atom(self._query)
-        if mask.hides_where is None:
-            return f"{source.operand(node)}.to({like}.dtype).contiguous()"
-        if as_bias:
-            hidden, seen = 'float("-inf")', "0.0"
-            values = f"{hidden}, {seen}" if mask.hides_where else f"{seen}, {hidden}"
-            return f"{source.alias_of('torch')}.where({source.text(node)}, {values}).to({like}.dtype)"
-        if not mask.hides_where:
-            return f"{source.operand(node)}.bool()" if mask.is_number else source.text(node)
-        if isinstance(node, ast.Compare) and [type(each) for each in node.ops] == [ast.Eq]:
-            return f"{source.operand(node.left)} != {source.text(node.comparators[0])}"
-        is_inverted = isinstance(node, ast.UnaryOp) and isinstance(node.op, ast.Invert)
-        return source.text(node.operand) if is_inverted else f"~{source.operand(node)}"
-
-    def _mask_arguments(self, own: list[Any], last: Any) -> tuple[str, list[str]]:
-        """Removes the statements `own`, which compute the scores, and returns the queries and the arguments for the
-        masks. A mask is assigned where the script applied it, so that its conditions and its variables stay."""
-        source, masks = self._source, self._masks
-        is_only = len(masks) == 1 and masks[0].statement in (*own, last)
-        is_causal = is_only and self._is_causal(masks[0])
-        name = source.unused_name("sdpa_mask", last)
-        as_bias = any(mask.hides_where is None for mask in masks)
-
-        def assignments(statement: Any) -> list[str]:
-            texts = [self._mask_text(mask, as_bias) for mask in masks if mask.statement is statement and not is_causal]
-            if statement not in (*own, last):  # The check may not reach this branch, and SDPA rejects a 1-D mask.
-                texts = [f"{source.alias_of('torch')}.atleast_2d({text})" for text in texts]
-            earlier = f"{'+ (0' if as_bias else '& (True'} if {name} is None else {name})"
-            return [f"{name} = {_atom(text)} {earlier}" if len(masks) > 1 else f"{name} = {text}" for text in texts]
-
-        def rewritten(statement: Any) -> list[str]:
-            if not isinstance(statement, ast.If):
-                is_own = self._uses_scores(statement) or variables_in(statement, ast.Store) & self._scores
-                return assignments(statement) if is_own else source.lines_of([statement])
-            body, otherwise = ([line for each in block for line in rewritten(each)]
-                               for block in (statement.body, statement.orelse))
-            return [f"if {source.text(statement.test)}:", *source.indented(body or ["pass"]),
-                    *(["else:", *source.indented(otherwise)] if otherwise else [])] if body or otherwise else []
-
-        if masks and not is_only:
-            source.insert_before([*own, last][0], [f"{name} = None"])
-        for statement in own:
-            source.replace_statements([statement], list(map(self._without_scores, rewritten(statement))))
-        if assignments(last):
-            source.insert_before(last, list(map(self._without_scores, assignments(last))))
-        if is_causal or not masks:
-            # A mask that is cut to one query is broadcast over all keys, as in decoding with a KV cache.
-            return self._query, [f"is_causal=True if {_atom(self._query)}.size(-2) > 1 else False"] * is_causal
-        if as_bias or masks[0].fill == -math.inf:
-            # The script gets NaN for a query without keys, and may skip that batch, whereas SDPA would return zeros.
-            self._factor = source.unused_name("nan_if_all_masked", last)
-            hidden = f"{name}.isneginf()" if as_bias else f"(~{name})"
-            source.insert_before(last, [
-                f"{self._factor} = {'' if is_only else f'1 if {name} is None else '}{source.alias_of('torch')}.where(",
-                f'{source.indent_unit()}{hidden}.all(-1, keepdim=True), float("nan"), 1.0)'
-                f".to({_atom(self._query)}.dtype)"])
-            return self._query, [f"attn_mask={name}"]
-        # With a finite fill, the script averages all values for such a query, whereas SDPA would return zeros.
-        query, empty = source.unused_name("sdpa_query", last), source.unused_name("all_masked", last)
-        lines = [f"{empty} = ~{name}.any(-1, keepdim=True)  # These queries weigh all keys equally.",
-                 f"{query}, {name} = {query}.masked_fill({empty}, 0), {name} | {empty}"]
-        source.insert_before(last, [f"{query} = {self._query}",
-                                    *(lines if is_only else [f"if {name} is not None:", *source.indented(lines)])])
-        return query, [f"attn_mask={name}"]
+        if "dropout" in self._arguments or not self._has_softmax:
+            raise _reject(node)
+        self._arguments["dropout"] = self._conditional(rate, "0.0")
 
 
-def fuse(source: Source, lines: list[int], dimensions: str) -> None:
+def _may_differentiate_again(node: Any) -> bool:
+    if name_of(node) == "create_graph" and isinstance(node, ast.keyword):
+        return getattr(node.value, "value", None) is not False
+    return getattr(node, "value", None) == "create_graph" or called_name(node) == "backward" and \
+        (len(node.args) > 2 or any(isinstance(each, ast.Starred) for each in node.args)) or \
+        bool(re.match(DIFFERENTIATES_AGAIN, library_path(node)))
+
+
+def fuse(source: Source, program: Program, lines: list[int], dimensions: str) -> None:
     """`lines` are those of the two GEMMs, and `dimensions` is the number of dimensions of the scores."""
     statements = source.statements_between(*map(source.statement_at, lines))
-    if not statements:
-        raise NoPatch("the two GEMMs of the attention are not in one sequence of statements")
-    Attention(source, int(dimensions)).fuse(statements)
+    if not statements or not enclosing(statements[0]):
+        raise NoPatch("the two GEMMs of the attention are not in one sequence of statements of a function")
+    program.forbid(filter(_may_differentiate_again, program.nodes), "may need a double backward pass, which SDPA lacks")
+    program.forbid((node for node in program.nodes if is_stored(node) and library_path(node).startswith("torch.") and
+                    not library_path(node).startswith(("torch.backends.", "torch._"))), "replaces a part of PyTorch")
+    program.forbid((node for node in program.nodes if library_path(node) == "torch.jit.script" and
+                    node not in getattr(parent_of(node), "decorator_list", ())), "could not compile the patched code")
+    Attention(source, program, statements, int(dimensions)).fuse()

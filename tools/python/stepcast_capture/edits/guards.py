@@ -1,91 +1,62 @@
 """The functions that patches copy into a script, without their annotations. stepcast itself never imports this file.
 
 No reading of a source shows what all later steps do to an object. These functions therefore test the premise of an edit
-whenever the edited code runs, and the script's original computation takes over if it does not hold.
+whenever the edited code runs, and the script's original statements take over if it does not hold.
 """
-import functools
 from typing import Any
 
 import torch
-import torch.utils.checkpoint
 
 
-def fused_where_supported(optimizer: Any) -> Any:
-    """Sets fused=True in each step whose weights, gradients and state have a layout that the fused kernel takes."""
-    def is_supported(weight: Any) -> bool:
-        tensors = {"grad": weight.grad, **optimizer.state.get(weight, {})}
-        is_dense = weight.is_contiguous() or weight.is_contiguous(memory_format=torch.channels_last)
-        has_kernel = weight.dtype == torch.float32 or weight.dtype == torch.bfloat16 and weight.is_cuda
-        return is_dense and has_kernel and all(
-            torch.is_tensor(each) and each.device == weight.device and
-            (each.dtype == torch.float32 if key == "step" else
-             each.dtype == weight.dtype and each.stride() == weight.stride()) for key, each in tensors.items())
+def fused_attention(q: Any, k: Any, dims: Any = 4, scale: Any = 1.0, fills: Any = (), dropout: Any = 0.0,
+                    softmax: Any = None, linears: Any = (), dtypes: Any = ()) -> Any:
+    """Returns attend(v, *masks), which runs SDPA, or None if SDPA would compute something else in this call."""
+    def is_plain(module: Any, kind: Any) -> bool:
+        hooks = ("_forward_hooks", "_forward_pre_hooks", "_backward_hooks", "_backward_pre_hooks")
+        return type(module) is kind and "forward" not in module.__dict__ and \
+            not any(getattr(module, each) or getattr(torch.nn.modules.module, "_global" + each) for each in hooks)
 
-    def choose(closure: Any = None) -> Any:
-        loss = closure() if closure else None
-        for group in optimizer.param_groups:
-            weights = [each for each in group["params"] if each.grad is not None]
-            is_plain = isinstance(group["lr"], (int, float)) and not group["differentiable"] and \
-                len({tuple(optimizer.state.get(each, ())) for each in weights}) == 1
-            group.update(fused=is_plain and all(map(is_supported, weights)) or None, foreach=None)
-        return loss
+    def attend(v: Any, *masks: Any) -> Any:  # A mask is True where it hides a key.
+        query, seen, empty = q, None, None
+        for mask in masks:
+            seen = ~mask if seen is None else seen & ~mask
+        if seen is not None:
+            seen = seen[(None,) * (4 - seen.dim())]
+            empty = ~seen.any(-1, keepdim=True)
+            if fills[0] > float("-inf"):  # A query whose keys are all hidden weighs them equally.
+                query, seen, empty = q.masked_fill(empty, 0), seen | empty, None
+        operands = [each[(None,) * (4 - each.dim())] for each in (query, k, v)]
+        is_mixed = q.dtype != v.dtype and not torch.is_autocast_enabled(q.device.type)
+        operands = [each.to(torch.promote_types(q.dtype, v.dtype)) for each in operands] if is_mixed else operands
+        y = torch.nn.functional.scaled_dot_product_attention(*operands, seen, dropout, scale=scale)
+        y = y.to(v.dtype if is_mixed else y.dtype, memory_format=torch.contiguous_format, copy=True)
+        if empty is not None:  # With a fill of -inf, such a query gets NaN, whereas SDPA returns zeros.
+            y = y * torch.where(empty, float("nan"), 1.0).to(y.dtype)
+        return y if dims == 4 else y.squeeze(0)
 
-    if type(optimizer) in (torch.optim.Adam, torch.optim.AdamW, torch.optim.SGD) and not optimizer.defaults["fused"]:
-        # The closure is the last code that runs before the update.
-        optimizer.register_step_pre_hook(lambda _, args, kwargs: ((args[0], lambda: choose(*args[1:], **kwargs)), {}))
-    return optimizer
+    if is_plain(dropout, torch.nn.Dropout):
+        dropout = dropout.p if dropout.training else 0.0
+    holds = all(isinstance(each, (int, float)) for each in (scale, dropout, *fills)) and dropout < 1 and scale > 0 and \
+        q.dim() == k.dim() == dims and q.numel() * k.numel() > 0 and \
+        all(each == fills[0] and each <= -1e8 for each in fills) and \
+        (softmax is None or is_plain(softmax, torch.nn.Softmax) and softmax.dim in (-1, dims - 1)) and \
+        all(is_plain(each, torch.nn.Linear) for each in linears) and \
+        all(each in (q.dtype, torch.float32) for each in dtypes)
+    return attend if holds else None
 
 
-def are_independent(lists: list[Any], factors: list[Any]) -> bool:
-    """Returns whether all operands are floats that share no memory, so that they can be updated in any order."""
-    tensors = [each for values in lists for each in values]
+def are_containers(*values: Any) -> bool:
+    """Returns whether reading the items of `values` ahead of time has no effect, as it may have for a generator."""
+    return all(hasattr(each, "__len__") and type(each).__module__.split(".")[0] in ("builtins", "collections", "torch")
+               for each in values)
+
+
+def are_independent(lists: Any, numbers: Any, factors: Any) -> bool:
+    """Returns whether all operands share no memory, so that they can be updated in any order. They must be fp32 or
+    fp64, since torch._foreach_mul_() may round its factor to 16 bits."""
     scalars = [each for each in factors if not isinstance(each, (int, float))]
-    operands = tensors + scalars
-    if not tensors or not all(torch.is_tensor(each) and each.is_floating_point() and each.layout == torch.strided
-                              for each in operands):
-        return False
-    return all(each.dim() == 0 for each in scalars) and \
-        len({each.untyped_storage() for each in operands}) == len(operands)
-
-
-def reduce_gradients(model: Any) -> None:
-    """Averages the gradients as DDP does, for an accumulation that has ended before its expected last microbatch."""
-    if hasattr(model, "process_group"):
-        for weight in model.parameters():
-            if weight.grad is not None:
-                torch.distributed.all_reduce(weight.grad.div_(model.process_group.size()), group=model.process_group)
-
-
-def checkpoint_blocks(blocks: Any, stateless: list[str]) -> None:
-    """Recomputes a block in the backward pass, as long as it has only modules of the named classes, and no hooks."""
-    def is_stateless(module: Any) -> bool:
-        return type(module).__name__ in stateless and not getattr(module, "max_norm", None) and \
-            not (module._forward_hooks or module._forward_pre_hooks or "forward" in vars(module) or
-                 getattr(module, "inplace", False))
-
-    def checkpointed(kind: Any, forward: Any) -> Any:
-        @functools.wraps(forward)
-        def run(block: Any, *args: Any, **kwargs: Any) -> Any:
-            call = functools.partial(forward, block, **kwargs)
-            # PyTorch restores the random numbers only of the GPUs of positional arguments.
-            if type(block) is kind and hasattr(block, "is_checkpointed") and torch.is_grad_enabled() and \
-                    any(map(torch.is_tensor, args)) and \
-                    all(is_stateless(each) for each in block.modules() if each is not block):
-                return torch.utils.checkpoint.checkpoint(call, *args, use_reentrant=False)
-            return call(*args)
-        return run
-
-    for block in blocks:
-        block.is_checkpointed = True
-        # The class gets the wrapper, so that a copy of the model runs its own weights.
-        kind = type(block)
-        if kind.__name__ in stateless and "has_checkpoints" not in vars(kind):
-            kind.forward, kind.has_checkpoints = checkpointed(kind, kind.forward), True
-
-
-def in_fp32(result: Any) -> Any:
-    """Returns a result of autocast in the dtype that the code after it expects."""
-    if not torch.utils._pytree.tree_any_only(torch.Tensor, lambda each: each.dtype == torch.bfloat16, result):
-        return result  # A list or a dict may have other names, so it must not be copied.
-    return torch.utils._pytree.tree_map_only(
-        torch.Tensor, lambda each: each.float() if each.dtype == torch.bfloat16 else each, result)
+    tensors = [each for values in lists for each in values] + scalars
+    return all(isinstance(each, (int, float)) for each in numbers) and \
+        all(torch.is_tensor(each) and each.dtype in (torch.float32, torch.float64) and
+            each.layout == torch.strided and each.device == tensors[0].device for each in tensors) and \
+        all(each.dim() == 0 for each in scalars) and len({each.untyped_storage() for each in tensors}) == len(tensors)

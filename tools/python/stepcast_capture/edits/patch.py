@@ -10,16 +10,11 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 from stepcast_capture.edited_sources import with_hunks
-from stepcast_capture.edits import (attention, calls, conditions, recomputation, reductions, statements, training_loop,
-                                    weight_loops)
+from stepcast_capture.edits import attention, switches, weight_loops
 from stepcast_capture.edits.program import Program
 from stepcast_capture.edits.source import NoPatch, Source
 
-ACTIONS: dict[str, Callable[..., None]] = {
-    "insert": statements.insert, "compile": statements.compile_lines, "compile_call": calls.compile_call,
-    "keyword": calls.set_keyword, "fuse_optimizer": calls.fuse_optimizer, "checkpoint": recomputation.checkpoint,
-    "enclose": training_loop.enclose, "no_sync": reductions.skip_reductions, "sdpa": attention.fuse,
-    "foreach": weight_loops.use_foreach}
+ACTIONS: dict[str, Callable[..., None]] = {"sdpa": attention.fuse, "foreach": weight_loops.use_foreach}
 
 
 def _lines(data: bytes) -> list[str]:
@@ -72,18 +67,11 @@ def _patch(request: dict[str, Any]) -> dict[str, Any]:
         data = with_hunks(originals[file], [each for each in request["hunks"] if each["file"] == file])
         sources[file] = Source(data if file in changed else importlib.util.decode_source(data).encode())
     program, rule = Program(sources), request["rule"]
-    switch = conditions.own_switch(program, rule)
-    flag = conditions.compile_flag(program, switch) if switch and rule == "compile" and request["changes"] else ""
-    if flag or not request["changes"]:  # The edit is made on the command line.
-        conditions.require(rule, program, None, [conditions.TRAINER])
+    switch = switches.own_switch(program, rule)
+    flag = switches.compile_flag(program, switch) if switch and rule == "compile" else ""
     for change in request["changes"]:
         source = sources[os.path.realpath(change["file"])]
-        source.program = program
-        conditions.require(rule, program, source.statement_at(change["lines"][0]), change["arguments"])
-        if not flag:
-            if rule in ("compile", "compile_loss"):
-                statements.guard_hooks(source)
-            ACTIONS[change["action"]](source, change["lines"], *change["arguments"])
+        ACTIONS[change["action"]](source, program, change["lines"], *change["arguments"])
     texts = {file: (_lines(originals[file]), _lines(sources[file].edited())) for file in changed}
     compared = [hunk for file in changed for hunk in _hunks(file, texts[file][0], _lines(sources[file].edited(True)))]
     root, folder = _folders(list(texts), request["folder"])

@@ -14,14 +14,14 @@ from typing import Any, NoReturn
 import torch
 from torch.utils._python_dispatch import TorchDispatchMode, _disable_current_modes, _get_current_dispatch_mode_stack
 
-from stepcast_capture.patching import Call, replaces
+from stepcast_capture.edited_sources import NOT_CHECKED
 from stepcast_capture.settings import UNSUPPORTED, fail
 
 Tensor = Any
 SIZE, MAX_CALLS, MAX_DEPTH = 8, 128, 3
 # Relative errors. An EMA moves its tensors very little, and fp32 rounds a score by 5e-4 once -1e4 is added to it.
 UPDATE_TOLERANCE, TOLERANCE = 1e-6, 2e-3
-DIFFERS, NOT_COMPUTED = "patch_differs", "patch_not_computed"  # the codes that patch_check.cpp reads
+DIFFERS = "patch_differs"  # the code that patch_check.cpp reads
 HALVES = (torch.float16, torch.bfloat16)
 AS_CAPTURED, IN_EVALUATION = "", " in evaluation"
 # These cases run in evaluation too, since SDPA uses its fused CPU kernel only without dropout.
@@ -29,22 +29,12 @@ MASK_FILLS = {" for a mask of zeros": 0, " for a mask of ones": 1}
 _calls: collections.Counter[str] = collections.Counter()
 
 
-def keep_buffers() -> None:
-    """Keeps the values of the square buffers that move to the GPU, since a capture drops those of large ones."""
-    @replaces(torch.nn.Module, "_apply")
-    def moved(call: Call) -> Any:
-        buffers = call.args[0]._buffers
-        before = {name: getattr(each, "host_value", each) for name, each in buffers.items() if each is not None}
-        result = call()
-        for name, value in before.items():
-            if type(value) is torch.Tensor and value.is_cpu and buffers[name].is_cuda and value.dim() > 1 and \
-                    value.shape[-1] == value.shape[-2]:
-                buffers[name].host_value = value
-        return result
-
-
 def reject(reason: str, code: str) -> NoReturn:
     fail(reason, UNSUPPORTED, code)
+
+
+class _Unused(Exception):
+    """The patch would run the original statements."""
 
 
 class _OnCpu(TorchDispatchMode):
@@ -59,21 +49,14 @@ class _OnCpu(TorchDispatchMode):
 def _value_of(tensor: Tensor, known: Any) -> Tensor | None:
     if hasattr(tensor, "__tensor_flatten__"):
         return None
-    if known is None or known.knows([tensor]):
-        return known.get(tensor) if known else tensor
-    return getattr(tensor, "host_value", None)
-
-
-def _triangle(like: Tensor, rows: int, columns: int, values: list[str]) -> Tensor:
-    below, above = (torch.tensor(float(each), device="cpu").to(like.dtype) for each in values)
-    return torch.where(torch.ones(rows, columns, dtype=torch.bool, device="cpu").tril(), below, above)
+    return tensor if known is None else known.get(tensor) if known.knows([tensor]) else None
 
 
 class _SmallCopy:
     """Copies the variables of a piece. Tensors that are the same memory in the script are so in the copy."""
 
-    def __init__(self, known: Any, case: str, triangles: dict[int, list[str]], updates: bool) -> None:
-        self._known, self._case, self._triangles, self._updates = known, case, triangles, updates
+    def __init__(self, known: Any, case: str, first_key: int, updates: bool) -> None:
+        self._known, self._case, self._first_key, self._updates = known, case, first_key, updates
         self.tensors: dict[Any, Tensor] = {}
         self._objects: dict[int, Any] = {}
 
@@ -107,26 +90,30 @@ class _SmallCopy:
         shape = [min(size, 2 if self._updates else SIZE) for size in tensor.shape]
         is_float = tensor.is_floating_point()
         value = None if tensor.requires_grad or self._updates and is_float else _value_of(tensor, self._known)
-        if id(tensor) in self._triangles:
-            small = _triangle(tensor, shape[-2], shape[-1], self._triangles[id(tensor)]).expand(shape)
-        else:
-            small = value[tuple(map(slice, shape))] if value is not None else \
-                torch.randn(shape, device="cpu") if is_float else torch.randint(2, shape, device="cpu")
-            if self._case in MASK_FILLS and depth == 0 and ((small == 0) | (small == 1)).all():
-                small = torch.full_like(small, MASK_FILLS[self._case])
-        small = small.to(torch.float32 if tensor.dtype in HALVES else tensor.dtype).contiguous().clone()
-        return small.requires_grad_(tensor.requires_grad and not self._updates)
+        small = value[tuple(map(slice, shape))] if value is not None else \
+            torch.randn(shape, device="cpu") if is_float and (self._updates or tensor.requires_grad) else \
+            torch.randint(2, shape, device="cpu").to(tensor.dtype)
+        if value is None and not self._updates and len(shape) > 1 and not tensor.requires_grad:
+            small[..., 0] = self._first_key  # It may be a mask, which should leave each query a key.
+        if self._case in MASK_FILLS and depth == 0 and ((small == 0) | (small == 1)).all():
+            small = torch.full_like(small, MASK_FILLS[self._case])
+        small = small.to(torch.float32 if tensor.dtype in HALVES and not self._updates else tensor.dtype)
+        return small.contiguous().clone().requires_grad_(tensor.requires_grad and not self._updates)
 
 
-def _results(code: str, variables: dict[str, Any], others: dict[str, Any], copy: _SmallCopy,
-             updated: bool) -> list[Tensor]:
-    """Returns the tensors that `code` may have updated, or else its `result` and the gradients of that."""
+def _results(piece: dict[str, Any], version: str, variables: dict[str, Any], others: dict[str, Any],
+             copy: _SmallCopy) -> list[Tensor]:
+    """Returns the tensors that a version may have updated, or else its `result` and the gradients of that."""
     torch.default_generator.manual_seed(0)
     scope = {**others, **copy.of(variables)}
     tensors = list(copy.tensors.values())
     with _OnCpu():
-        exec(code, scope)
-        if updated:
+        try:
+            exec(piece[version], scope)
+        finally:
+            if version == "new" and not scope.get(piece["premise"], True):
+                raise _Unused
+        if piece.get("updated"):
             return tensors
         result, leaves = scope["result"], [each for each in tensors if each.requires_grad]
         if not result.requires_grad:
@@ -138,23 +125,20 @@ def _results(code: str, variables: dict[str, Any], others: dict[str, Any], copy:
 
 def _difference(piece: dict[str, Any], scope: dict[str, Any], known: Any) -> str:
     """Returns a clause on how the two versions differ, or ""."""
-    triangles, updated = {}, piece.get("updated", False)
-    for name, values in piece.get("triangles", {}).items():
-        if isinstance(mask := eval(name, scope), torch.Tensor):
-            triangles[id(mask)] = values
-            value = _value_of(mask, known)
-            if value is not None and not (value == _triangle(value, mask.shape[-2], mask.shape[-1], values)).all():
-                return f"the values of `{name}` are not a causal mask"
+    updated = piece.get("updated", False)
     variables = {node.id: scope[node.id] for node in ast.walk(ast.parse(f"{piece['old']}\n{piece['new']}"))
                  if isinstance(node, ast.Name) and node.id in scope}
     tolerance = UPDATE_TOLERANCE if updated else TOLERANCE
     for case in [AS_CAPTURED] if updated else [AS_CAPTURED, IN_EVALUATION, *MASK_FILLS]:
-        old, new = (_results(piece[version], variables, scope, _SmallCopy(known, case, triangles, updated),
-                             updated) for version in ("old", "new"))
-        if not all(each.isfinite().all() for each in old):
+        for first_key in (0, 1):
+            old = _results(piece, "old", variables, scope, _SmallCopy(known, case, first_key, updated))
+            if is_finite := all(each.isfinite().all() for each in old):
+                break
+        if not is_finite:
             if case == AS_CAPTURED:
                 raise ValueError("the original's results are not finite")
             continue
+        new = _results(piece, "new", variables, scope, _SmallCopy(known, case, first_key, updated))
         if len(old) != len(new) or not all(a.shape == b.shape and (a.double() - b.double()).norm() <=
                                            tolerance * (1 + a.double().norm()) for a, b in zip(old, new)):
             return f"on the CPU, the patched code computes other outputs or gradients{case}"
@@ -163,8 +147,7 @@ def _difference(piece: dict[str, Any], scope: dict[str, Any], known: Any) -> str
 
 def compare(piece: dict[str, Any], depth: int = 1) -> None:
     """Ends the capture unless the code `old` and the code `new` of `piece` agree in the caller's frame. `updated` says
-    that they update tensors in place, and `triangles` has the two values of each mask that the patch takes to be
-    triangular."""
+    that they update tensors in place. `premise` is the variable of `new` that is false if the patch runs `old`."""
     _calls[piece["old"]] += 1
     if _calls[piece["old"]] > MAX_CALLS:
         return
@@ -179,8 +162,11 @@ def compare(piece: dict[str, Any], depth: int = 1) -> None:
         state = torch.get_rng_state()
         try:
             difference = _difference(piece, scope, known)
+        except _Unused:
+            reject("the patch would run the original code, since an operand is not of a kind that it supports "
+                   "(tools/manual/advice.md)", NOT_CHECKED)
         except Exception as error:
-            reject(f"it could not be computed at a small size on the CPU: {error}", NOT_COMPUTED)
+            reject(f"it could not be computed at a small size on the CPU: {error}", NOT_CHECKED)
         torch.set_rng_state(state)
     scope.clear()
     if difference:

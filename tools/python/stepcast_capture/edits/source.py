@@ -7,14 +7,14 @@ import functools
 import os
 import pathlib
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import Any
 
 from stepcast_capture.edited_sources import COMPARISON
 
 SCOPES = (ast.FunctionDef, ast.AsyncFunctionDef, ast.Module)
 ATOMS = (ast.Name, ast.Attribute, ast.Subscript, ast.Call)
-PIECE_MARK = "# stepcast compares piece "
+PIECE_MARK = "__stepcast_compares_piece_{}__; "
 
 
 class NoPatch(Exception):
@@ -30,18 +30,23 @@ def ancestors(node: Any) -> Iterator[Any]:
         yield node
 
 
+def enclosing(node: ast.AST, kind: Any = ast.FunctionDef) -> Any:
+    return next((each for each in ancestors(node) if isinstance(each, kind)), None)
+
+
+def nodes_in(roots: Iterable[ast.AST]) -> list[Any]:
+    return [node for root in roots for node in ast.walk(root)]
+
+
+def is_stored(node: ast.AST) -> bool:
+    return isinstance(getattr(node, "ctx", None), (ast.Store, ast.Del))
+
+
 def name_of(node: Any) -> str:
-    """Returns "b" for b, a.b, f(b=1) and the string in getattr(a, "b") or state["a.b"], and otherwise "". A function
-    that is imported under an alias has its original name."""
+    """Returns "b" for b, a.b and f(b=1), and otherwise "". A function that is imported under an alias has its original
+    name."""
     if hasattr(node, "imported") and not isinstance(parent_of(node), ast.Attribute):
         return str(node.imported.rpartition(".")[2])
-    if isinstance(node, ast.Constant):
-        parent = parent_of(node)
-        is_name = called_name(parent) in ("getattr", "setattr", "register_buffer", "get_buffer", "methodcaller",
-                                          "add_module") or \
-            isinstance(parent, ast.Subscript) and (getattr(parent.value, "attr", "") in ("_buffers", "__dict__") or
-                                                   "." in str(node.value))
-        return node.value.rpartition(".")[2] if is_name and isinstance(node.value, str) else ""
     return node.arg or "" if isinstance(node, ast.keyword) else getattr(node, "id", getattr(node, "attr", ""))
 
 
@@ -74,8 +79,7 @@ def variables_in(nodes: Any, context: type = ast.Load) -> set[str]:
 @functools.cache
 def _guards() -> dict[str, str]:
     text = pathlib.Path(__file__).with_name("guards.py").read_text()
-    text = re.sub(r"(?m)^ *def .*",
-                  lambda line: re.sub(r": (Any|list\[\w+\])| -> \w+", "", line[0]).replace(" = ", "="), text)
+    text = re.sub(r"(?s)def \w+\(.*?:\n", lambda head: re.sub(r": Any| -> \w+", "", head[0]).replace(" = ", "="), text)
     return {each.name: ast.get_source_segment(text, each) or "" for each in ast.parse(text).body
             if isinstance(each, ast.FunctionDef)}
 
@@ -105,8 +109,7 @@ class Source:
             for child in ast.iter_child_nodes(node):
                 if child._fields or isinstance(child, ast.stmt):  # All trees share the nodes of operators.
                     vars(child)["parent"] = node
-        self.program: Any = None  # the Program that has this file
-        self.pieces: list[dict[str, Any]] = []
+        self.pieces: list[dict[str, Any]] = []  # the arguments of comparison()
         self._replacements: list[tuple[int, int, str]] = []
 
     def text(self, node: Any) -> str:
@@ -114,13 +117,9 @@ class Source:
         begin, end = self._span(node)
         return self._data[begin:end].decode() if node.lineno == node.end_lineno else ast.unparse(node)
 
-    def text_between(self, begin: tuple[int, int], end: tuple[int, int]) -> str:
-        """Returns the text between two positions, each a line and a column of the syntax tree."""
-        return self._data[self._offset(*begin):self._offset(*end)].decode()
-
     def text_before(self, node: Any) -> str:
         """Returns the part of a node's first line that precedes it."""
-        return self.text_between((node.lineno, 0), (node.lineno, node.col_offset))
+        return self._lines[node.lineno - 1][:node.col_offset].decode()
 
     def operand(self, node: Any) -> str:
         """Like text(), but in parentheses unless a method can be called on it as it is."""
@@ -187,12 +186,6 @@ class Source:
         return next(each for each in (name, *(f"{name}_{number}" for number in range(2, len(taken) + 3)))
                     if each not in taken)
 
-    def replace(self, node: Any, text: str) -> None:
-        self._replace(*self._span(node), text)
-
-    def replace_between(self, begin: tuple[int, int], end: tuple[int, int], text: str) -> None:
-        self._replace(self._offset(*begin), self._offset(*end), text)
-
     def replace_statements(self, statements: list[Any], lines: list[str]) -> None:
         self.indent_of(statements[-1])
         self._replace(self._starts[statements[0].lineno - 1], self._starts[statements[-1].end_lineno],
@@ -205,14 +198,12 @@ class Source:
             line -= 1
         self._replace(self._starts[line - 1], self._starts[line - 1], self._block(self.indent_of(statement), lines))
 
-    def define_before(self, statement: Any, lines: list[str]) -> None:
-        """Inserts a function at the top level, above the class, function or block that contains `statement`."""
-        self.insert_before([statement, *ancestors(statement)][-2], [*lines, "", ""])
-
     def guard(self, name: str) -> str:
         """Copies a function of guards.py below the file's imports, and returns the name that it gets."""
         if name in self._guards:
             return name
+        if any(isinstance(node, ast.Name) and node.id == "torch" and is_stored(node) for node in ast.walk(self.tree)):
+            raise NoPatch("its file has a variable named `torch`")
         own = self.unused_name(name, self.tree.body[0])
         self.add_import("import torch")
         self.add_import(f"\n\n{_guards()[name].replace(name, own, 1)}\n")
@@ -222,17 +213,6 @@ class Source:
         end = self._starts[statement.end_lineno]
         self._replace(end, end, ("" if self._data[:end].endswith(b"\n") else self._newline) +
                       self._block(self.indent_of(statement), lines))
-
-    def alias_of(self, module: str) -> str:
-        """Returns the name under which the file has imported `module`, and imports it if it has not."""
-        for node in self.tree.body:
-            for each in node.names if isinstance(node, (ast.Import, ast.ImportFrom)) else ():
-                if (f"{node.module}.{each.name}" if isinstance(node, ast.ImportFrom) else each.name) == module:
-                    return each.asname or each.name
-                if isinstance(node, ast.Import) and not each.asname and each.name.startswith(f"{module}."):
-                    return module
-        self.add_import(f"import {module}")
-        return module
 
     def add_import(self, line: str) -> None:
         """Adds an import after the first group of imports that has PyTorch's, or else after the file's first group.
@@ -248,26 +228,18 @@ class Source:
             index += 1
         self.insert_after(body[index], [line])
 
-    def compare_with(self, old: str, result: str = "", **facts: Any) -> str:
-        """Returns a line to put before and after the statements that replace the code `old`. The check then computes
-        both, followed by the statement `result` for the new ones. real_numbers.compare() describes the `facts`."""
-        self.pieces.append({"old": old, "new": result, **facts})
-        return f"{PIECE_MARK}{len(self.pieces) - 1}"
+    def comparison(self, **piece: Any) -> str:
+        """Returns a mark for the start of a simple statement, at which the check calls real_numbers.compare(piece)."""
+        self.pieces.append(piece)
+        return PIECE_MARK.format(len(self.pieces) - 1)
 
     def edited(self, compares: bool = False) -> bytes:
-        """Returns the new contents. With `compares`, the first line of each piece also calls its comparison."""
-        marked = Source(self._replaced())
-        for number, piece in enumerate(self.pieces if compares else ()):
-            marks = [index for index, line in enumerate(marked._lines, 1)
-                     if line.strip() == f"{PIECE_MARK}{number}".encode()]
-            first = min((node for node in ast.walk(marked.tree) if isinstance(node, ast.stmt) and
-                         node.lineno > marks[0]), key=lambda node: node.lineno)
-            new = [ast.unparse(each) for each in marked.block_of(first) if marks[0] < each.lineno < marks[-1]]
-            facts = {**piece, "new": "\n".join([*new, piece["new"]])}
-            call = f"__import__('{COMPARISON}', fromlist=['compare']).compare({facts!a})"
-            start = marked._span(first.test if isinstance(first, ast.If) else first)[0]
-            marked._replace(start, start, f"{call} or " if isinstance(first, ast.If) else f"{call}; ")
-        return re.sub(rf"(?m)^[ \t]*{PIECE_MARK}\d+\r?\n".encode(), b"", marked._replaced())
+        """Returns the new contents. With `compares`, each mark becomes the call of its comparison."""
+        data = self._replaced()
+        for number, piece in enumerate(self.pieces):
+            call = f"__import__('{COMPARISON}', fromlist=['compare']).compare({piece!a}); "
+            data = data.replace(PIECE_MARK.format(number).encode(), call.encode() * compares)
+        return data
 
     def _replaced(self) -> bytes:
         data, limit = self._data, len(self._data)
@@ -293,5 +265,5 @@ class Source:
 
     def _replace(self, begin: int, end: int, text: str) -> None:
         replacement = (begin, end, text.replace("\r\n", "\n").replace("\n", self._newline))
-        if replacement not in self._replacements or PIECE_MARK in text:
+        if replacement not in self._replacements:
             self._replacements.append(replacement)

@@ -290,22 +290,21 @@ void enclose_passes(Edit& edit, const EditableStep& step, Dtype half) {
                  : "Enclose the forward pass and the loss, and add a torch.amp.GradScaler.";
   const std::vector<PassSite>& passes = step.rank().sites.passes;
   if (!passes.empty()) edit.sources.clear();
-  std::map<std::string, std::vector<SourceLocation>> by_file;
   for (const PassSite& pass : passes) {
     edit.sources.push_back(pass.forward);
-    std::vector<SourceLocation>& lines = by_file[pass.forward.file];
-    lines.insert(lines.end(), {pass.forward, pass.backward});
+    if (half == Dtype::kBf16) edit.changes.push_back({"enclose", {pass.forward, pass.backward}});
   }
-  if (half != Dtype::kBf16) return;
-  for (const auto& [file, lines] : by_file)
-    edit.changes.push_back({"enclose", lines, {edit.change}});
 }
 
 Edit autocast_edit(const EditableStep& step, Dtype half) {
   const std::string brief(name_of(half)), dtype = half == Dtype::kBf16 ? "bfloat16" : "float16";
-  Edit edit{.sources = step.rank().sites.model_calls,
-            .change = "torch.autocast(\"cuda\", torch." + dtype + ")",
-            .numerics = Numerics::kPrecision};
+  Edit edit{
+      .sources = step.rank().sites.model_calls,
+      .change = "torch.autocast(\"cuda\", torch." + dtype + ")",
+      .caveat =
+          "Keep angles, as of rotary embeddings, in fp32. Code that gets the results must accept " +
+          brief + ", which numpy() may not.",
+      .numerics = Numerics::kPrecision};
   const auto set = [&](const std::string& name, const std::string& keyword,
                        const std::string& value) {
     edit.change = name + "(" + keyword + "=" + value + ")";

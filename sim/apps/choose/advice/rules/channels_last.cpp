@@ -28,8 +28,7 @@ void convert_models(Edit& edit, const EditableStep& step) {
   for (const std::size_t index : main_models(step)) {
     const ScriptName model = unwrapped_name(step.rank().sites.models[index]);
     if (model.name.empty()) continue;
-    if (std::ranges::count(edit.sources, model.before.text, &SourceLocation::text) == 0)
-      edit.sources.push_back(model.before);
+    insert_code(edit, model.before, model.name + ".to(memory_format=torch.channels_last)");
     names += (names.empty() ? "`" : " and `") + model.name + "`";
   }
   edit.how = "Convert " + names + " before that line. " + edit.how;

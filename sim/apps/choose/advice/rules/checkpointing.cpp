@@ -137,6 +137,10 @@ Edit checkpointing_edit(const EditableStep& step, const std::vector<BlockCall>& 
                                                   : "checkpoint(block, x, use_reentrant=False)";
   Edit edit{.sources = step.rank().sites.model_calls,
             .change = worded_for(step, {plain, "gradient_checkpointing=True for the Trainer"}),
+            .caveat =
+                "A block runs twice, and so do its hooks and other side effects. Its gradients are "
+                "wrong if it draws random numbers outside PyTorch, or if its state changes before "
+                "the backward pass.",
             .changes_collectives = true};
   const bool is_wrapped = is_transformers_model && wraps_transformers_model(step);
   if (is_wrapped) {
@@ -144,9 +148,8 @@ Edit checkpointing_edit(const EditableStep& step, const std::vector<BlockCall>& 
     edit.how = "Call it on the Transformers model that your forward() runs.";
   }
   if (step.has(kBatchNorms)) {
-    edit.caveat = "A recomputed BatchNorm updates its running statistics twice.";
+    edit.caveat += " A recomputed BatchNorm updates its running statistics twice.";
     edit.numerics = Numerics::kModel;
-    return edit;
   }
   if (is_wrapped) return edit;
   if (edit.change != plain) {
@@ -167,10 +170,11 @@ Edit checkpointing_edit(const EditableStep& step, const std::vector<BlockCall>& 
                 inner.name + ".gradient_checkpointing_enable({\"use_reentrant\": False})");
     return edit;
   }
-  edit.sources = {inner.before};
   for (const BlockList& blocks : model->blocks)
-    edit.changes.push_back(
-        {"checkpoint", {inner.before}, {inner.name + member_of(*model, blocks)}});
+    insert_code(edit, inner.before,
+                "for block in " + inner.name + member_of(*model, blocks) +
+                    ": block.forward = functools.partial(torch.utils.checkpoint.checkpoint, "
+                    "block.forward, use_reentrant=False)");
   return edit;
 }
 

@@ -131,7 +131,7 @@ void avoid_mixed_reductions(Edit& edit, const EditableStep& step) {
     return;
   const std::string code = "torch._inductor.config.triton.mix_order_reduction = False";
   const SourceLocation before = edit.changes.front().lines.front();
-  insert_code(edit, before, code, "import torch._inductor.config");
+  insert_code(edit, before, code);
   edit.how += " Also import torch._inductor.config and set `" + code +
               "`, since that fusion can crash PyTorch 2.10 when shapes vary.";
 }
@@ -147,14 +147,16 @@ std::optional<Finding> find_compile(const EditableStep& step, const Report&) {
     return Finding{{.sources = step.rank().sites.model_calls,
                     .change = "pass tensors to the model, and then compile it",
                     .how = "It gets NumPy arrays, on whose conversion torch.compile can fail.",
+                    .caveat = kCompilerRisks,
                     .numerics = Numerics::kRounding}};
   const bool breaks_checkpoint = breaks_graph_in_checkpoint(step);
   CompiledModules compiled{.only_blocks = (step.has("fsdp.*") || breaks_checkpoint) &&
                                           !(model && model->blocks.empty())};
-  Edit edit{.sources = {},
-            .change = "",
-            .caveat = "Graph breaks and varying shapes gain less, or even lose.",
-            .numerics = Numerics::kRounding};
+  Edit edit{
+      .sources = {},
+      .change = "",
+      .caveat = std::string(kCompilerRisks) + " Hooks and methods that are set later are ignored.",
+      .numerics = Numerics::kRounding};
   const bool has_flat_parameters = model && model->has_flat_parameters;
   const std::vector<std::string> statements =
       add_statements(edit, compiled, step, breaks_checkpoint);
@@ -166,12 +168,15 @@ std::optional<Finding> find_compile(const EditableStep& step, const Report&) {
                     : compiled.only_blocks ? "compile each block"
                                            : "");
   const bool reads_values = breaks_checkpoint || last_read_in_model(step) != kNone;
-  if (breaks_checkpoint) {
-    edit.caveat =
-        "The blocks read values from the GPU, which breaks their graphs, so time it first.";
-  } else if (reads_values) {
-    edit.caveat = "The model reads values from the GPU, which breaks its graph, so time it first.";
-  }
+  if (!edit.how.empty()) edit.how += " ";
+  edit.how +=
+      breaks_checkpoint
+          ? "The blocks read values from the GPU, which breaks their graphs, so time it first."
+      : reads_values
+          ? "The model reads values from the GPU, which breaks its graph, so time it first."
+          : "Graph breaks and varying shapes gain less, or even lose.";
+  if (model && model->compiles_forward)
+    edit.caveat += " A copy of the model, as for an EMA, runs the original's forward().";
   if (has_flat_parameters) keep_original_parameters(edit, step);
   if (!edit.changes.empty() && !statements.empty()) avoid_mixed_reductions(edit, step);
   // A capture of the compiled model would not show the recompilations that real values cause.

@@ -10,7 +10,6 @@
 namespace stepcast::advice {
 namespace {
 
-constexpr const char* kFunction = "compiled_loss";
 /// A statement or a short function is assumed to span at most this many lines.
 constexpr std::int64_t kNearbyLines = 8;
 
@@ -70,6 +69,7 @@ LossLines lines_of_loss(const EditableStep& step, Position softmax) {
 
 Finding loss_finding(Edit edit, IsCompiled is_compiled) {
   edit.numerics = Numerics::kRounding;
+  edit.caveat = kCompilerRisks;
   return {std::move(edit),
           [is_compiled = std::move(is_compiled)](EditableStep& edited) {
             compile_operators(edited, is_compiled);
@@ -106,7 +106,7 @@ Finding around_the_call(const SourceLocation& source) {
        .change = "torch.compile the loss function",
        .how = "Call it through a function of your own that has @torch.compile, and leave the "
               "model's call outside. torch.compile(F.cross_entropy) compiles nothing.",
-       .changes = {{"compile_call", {source}, {kFunction}}}},
+       .changes = {{"compile_call", {source}}}},
       [text = source.text, is_inside = false](const EditableStep& own, Position at) mutable {
         const RecordedOperator& op = own.op(at);
         is_inside = own.rank().text(op.source) == text &&
@@ -137,7 +137,7 @@ std::optional<Finding> find_compile_loss(const EditableStep& step, const Report&
        .how = std::string(lines.first == lines.last ? "Move the statement on that line"
                                                     : "Move the statements on these lines") +
               " into a function with @torch.compile.",
-       .changes = {{"compile", range, {kFunction}}}},
+       .changes = {{"compile", range}}},
       [lines](const EditableStep& own, Position at) {
         return lines.contains(own.rank().location(own.op(at).source));
       });

@@ -112,12 +112,15 @@ void fuse_after_library(Edit& edit, const SourceLocation& source) {
   edit.how = source.library_name() +
              " builds the optimizer and its parameter groups, so keep that call. Add `" + code +
              "` after it.";
-  edit.changes.push_back({"fuse_optimizer", {source}, {"*"}});
 }
 
 Edit fused_edit(const EditableStep& step, const Update& first) {
-  Edit edit{
-      .sources = {}, .change = "fused=True for the optimizer", .numerics = Numerics::kRounding};
+  Edit edit{.sources = {},
+            .change = "fused=True for the optimizer",
+            .caveat =
+                "A weight, its gradient and its state must keep the same dtype and strides, or the "
+                "kernel fails or mixes up their elements.",
+            .numerics = Numerics::kRounding};
   if (capability_of(step.header()) > 0 && !step.is(step.op(first.operators[0]), "_foreach_*"))
     edit.how = "Remove any foreach=False.";
   for (const RecordedOptimizer& optimizer : step.rank().sites.optimizers) {
@@ -127,13 +130,15 @@ Edit fused_edit(const EditableStep& step, const Update& first) {
     if (source.has_path("transformers/trainer") && first.is_adam) {
       edit.change = "TrainingArguments(optim=\"adamw_torch_fused\")";
       set_keyword(edit, step, "TrainingArguments", "optim", "\"adamw_torch_fused\"");
-    } else if (source.is_in_library()) {
-      fuse_after_library(edit, source);
-    } else {
-      const std::string names = optimizer.name.substr(optimizer.name.rfind('.') + 1) + " *";
-      edit.change = optimizer.name + "(..., fused=True)";
-      edit.changes.push_back({"fuse_optimizer", {source}, {names}});
+      continue;
     }
+    if (source.is_in_library())
+      fuse_after_library(edit, source);
+    else
+      edit.change = optimizer.name + "(..., fused=True)";
+    const std::string name = optimizer.name.substr(optimizer.name.rfind('.') + 1);
+    edit.changes.push_back({"keyword", {}, {name, "fused", "True"}});
+    edit.changes.push_back({"keyword", {}, {name, "foreach", "None"}});
   }
   return edit;
 }
@@ -143,9 +148,10 @@ std::optional<Finding> find_fused_optimizer(const EditableStep& step, const Repo
   if (updates.empty()) return {};
   const Edit edit = fused_edit(step, updates[0]);
   // GradScaler leaves its check to an optimizer only if that was constructed as a fused one.
-  const bool is_set_later = std::ranges::any_of(edit.changes, [](const ScriptChange& change) {
-    return std::ranges::any_of(change.lines, &SourceLocation::is_in_library);
-  });
+  const bool is_set_later =
+      std::ranges::any_of(step.rank().sites.optimizers, [](const RecordedOptimizer& each) {
+        return each.source.is_in_library() && !each.source.has_path("transformers/trainer");
+      });
   return Finding{edit, [updates, is_set_later](EditableStep& edited) {
                    const bool has_scaler = edited.has("_amp_foreach_*") && !is_set_later;
                    for (const Update& update : updates) {

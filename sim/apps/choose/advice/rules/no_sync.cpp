@@ -67,17 +67,18 @@ std::optional<Finding> find_no_sync(const EditableStep& step, const Report&) {
             .how =
                 "Enclose both the forward and the backward pass of every microbatch but the last "
                 "before each update, also that of an epoch's remainder.",
+            .caveat =
+                "Until that last one, each rank has its own gradients, so nothing may clip, log or "
+                "apply them, and all ranks must agree on which one is the last.",
             .numerics = Numerics::kRounding,
             .changes_collectives = true};
   if (const std::vector<PassSite>& sites = step.rank().sites.passes;
-      needless.size() + 1 == passes.size() && sites.size() == 1 && !sites[0].ddp.empty() &&
-      !sites[0].update.text.empty()) {
+      needless.size() + 1 == passes.size() && sites.size() == 1) {
     edit.sources = {sites[0].forward};
-    edit.changes = {{"no_sync", {sites[0].forward, sites[0].update}, {sites[0].ddp}}};
+    edit.changes = {{"no_sync", {}, {std::to_string(passes.size())}}};
   }
-  // The patch keeps these broadcasts, but no_sync() itself does not.
   if (step.has(kBatchNorms))
-    edit.how += " DDP then broadcasts BatchNorm's running statistics less often.";
+    edit.caveat += " DDP then broadcasts BatchNorm's running statistics less often.";
   return Finding{edit, [needless](EditableStep& edited) {
                    for (const ReducingPass& pass : needless) skip_reductions(edited, pass);
                  }};

@@ -378,7 +378,7 @@ std::vector<ScriptChange> rewriting_changes(const EditableStep& step,
     const SourceLocation first = step.rank().location(step.op(attention.scores).source),
                          second = step.rank().location(step.op(attention.values).source);
     if (first.text.empty() || first.is_in_library() || first.file != second.file) return {};
-    changes.push_back({"sdpa", {first, second}, {attention.has_heads ? "4" : "3"}});
+    changes.push_back({kFuseAttention, {first, second}, {attention.has_heads ? "4" : "3"}});
   }
   return changes;
 }
@@ -387,12 +387,15 @@ Edit attention_edit(const EditableStep& step, const std::vector<Attention>& foun
   SourceWeights weights;
   for (const Attention& attention : found)
     weights[step.op(attention.scores).source] += step.op(attention.scores).outputs[0].bytes;
-  Edit edit{.sources = heaviest_first(step, weights),
-            .change = "F.scaled_dot_product_attention(q, k, v, ...)",
-            .numerics = Numerics::kRounding};
+  Edit edit{
+      .sources = heaviest_first(step, weights),
+      .change = "F.scaled_dot_product_attention(q, k, v, ...)",
+      .caveat = "SDPA has no double backward pass, and draws other random numbers for dropout.",
+      .numerics = Numerics::kRounding};
   const std::string in_library = !edit.sources.empty() && edit.sources[0].is_in_library()
                                      ? "Override the code in " + edit.sources[0].library_file + ". "
                                      : "";
+  const std::string masked = " A query whose keys are all masked can get other results.";
   if (std::ranges::any_of(found, &Attention::is_math_backend)) {
     edit.change = "let SDPA use a fused backend";
     edit.how =
@@ -401,14 +404,16 @@ Edit attention_edit(const EditableStep& step, const std::vector<Attention>& foun
         "make the last dimension of each and of attn_mask contiguous.";
   } else if (std::ranges::any_of(found, &Attention::averages_heads)) {
     edit.change = "need_weights=False for MultiheadAttention";
-    for (const SourceLocation& source : edit.sources)
-      if (!source.is_in_library())
-        edit.changes.push_back(
-            {"keyword", {source}, {"MultiheadAttention *", "need_weights", "False"}});
+    edit.how = "It then returns None for the attention weights." + masked;
+    if (in_library.empty())
+      edit.changes = {{"keyword", {}, {"MultiheadAttention", "need_weights", "False"}}};
   } else if (!step.rank().sites.lacks_sdpa && !edit.sources.empty() &&
              edit.sources[0].has_path(kTransformersModels)) {
     edit.change = "attn_implementation=\"sdpa\"";
-    edit.how = "Pass it to from_pretrained() or from_config().";
+    edit.how =
+        "Pass it to from_pretrained() or from_config(). The model then returns no attention "
+        "weights." +
+        masked;
     if (const ModelSite* const model = named_model(step);
         model && !wraps_transformers_model(step)) {
       const ScriptName inner = unwrapped_name(*model);
@@ -417,9 +422,12 @@ Edit attention_edit(const EditableStep& step, const std::vector<Attention>& foun
     }
   } else {
     edit.how = in_library + sdpa_arguments(found);
+    if (std::ranges::any_of(found, &Attention::is_causal))
+      edit.patch_note =
+          "The patch passes the mask. If that is causal in every step, is_causal=True is faster.";
     if (!is_model_compiled(step)) edit.changes = rewriting_changes(step, found);
     if (std::ranges::any_of(found, [](const Attention& each) { return each.mask.has_value(); }))
-      edit.caveat = "A query whose keys are all masked can get other results.";
+      edit.how += masked;
   }
   return edit;
 }
