@@ -71,7 +71,7 @@ void add_step_after_explanation(Document& document, const Scenario& scenario,
       remembered_recipe(scenario.recorded->origin.file)) {
     std::vector<std::string> words = job_command("explain", options, true);
     words.emplace_back("--check");
-    return add_next_command(document, "Get them as a checked patch", std::move(words), more);
+    return add_next_command(document, "Check their gains", std::move(words), more);
   }
   const bool can_search = !scenario.recorded && !unsearchable_field(scenario);
   add_next_command(document, can_search ? "Find a faster plan" : "See what takes the memory",
@@ -116,9 +116,10 @@ void add_explain(Options& options, std::function<int()>& run) {
       .add("--report", arguments->page,
            "write a self-contained HTML report with the table as a chart")
       .writes_file();
-  options.add("--check", arguments->checks,
-              "for a captured script: make each edit in a copy of its source, capture that, and "
-              "write a patch for git apply");
+  options.add(
+      "--check", arguments->checks,
+      "for a captured script: capture it again with each edit, and write a patch for git apply "
+      "with those whose numbers can be computed");
   arguments->declare_format(options);
   options.introduce(
       "What limits the step, and what would a faster part gain? It takes any job of `predict` but "
