@@ -146,9 +146,9 @@ class Patches(InAFolder):
 
     def test_checkpointing_in_memory_equals_the_edit_by_hand(self) -> None:
         script = self.folder / "deep.py"
-        capture = [*"capture --topology a100 --ignore-memory -o run.json --".split(), PYTHON, script.name]
+        capture = [*"capture --topology a100 -o run.json --".split(), PYTHON, script.name]
         script.write_text(DEEP.format("block(x)"))
-        self.answer(*capture)
+        self.assertIn("does not fit", stepcast(self.folder, *capture).stderr)
         row = self.answer("explain", "run.json", "--check")["advice"]["edits"][0]
         self.assertEqual((row["rule"], row["is_gain_checked"], "patch" in row), ("checkpointing", True, False))
         script.write_text(DEEP.format("torch.utils.checkpoint.checkpoint(block, x, use_reentrant=False)"))

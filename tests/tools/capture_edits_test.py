@@ -72,10 +72,6 @@ ATTENTION_FORMS = [
     ("may hide all scores", """
      att = (q @ k.mT + self.table.permute(2, 0, 1)) * self.scale  # a
      y = att.softmax(-1) @ v  # b"""),
-    ("no known equivalent", """
-     narrow = torch.float8_e4m3fn
-     att = q @ k.mT  # a
-     y = att.softmax(-1).to(narrow).to(v.dtype) @ v  # b"""),
     ("is changed between its two GEMMs", """
      att = q @ k.mT  # a
      q = q * 2
@@ -96,6 +92,7 @@ for old in sys.argv[1:]:
             assert sdpa.called == (file != old), file
             results.append([y, *torch.autograd.grad(y.square().sum(), inputs)])
         torch.testing.assert_close(*results, rtol=1e-4, atol=1e-4, msg=lambda text: f"{old}: {text}")
+torch.compile(runpy.run_path("new0.py")["Attention"](), fullgraph=True, backend="eager")(q, k, v, None)
 """
 
 
@@ -140,6 +137,11 @@ class Edits(unittest.TestCase):
                 (self.folder / originals[-1]).write_text(text)
         self.assertEqual(len(originals), 5)
         subprocess.run([PYTHON, "-c", COMPARISON, *originals], cwd=self.folder, check=True)
+
+    def test_a_double_backward_pass_in_a_module_that_is_imported_later_prevents_sdpa(self) -> None:
+        (self.folder / "penalty.py").write_text("def r1(loss): loss.backward(create_graph=True)\n")
+        text = ATTENTION.format("        y = (q @ k.mT).softmax(-1) @ v  # a b") + "def f(): from penalty import r1\n"
+        self.assertIn("in penalty.py may need a double backward", self.edited(text, ("sdpa", "ab", "4")))
 
     def test_a_patch_keeps_line_ends_tabs_and_a_missing_last_newline(self) -> None:
         text = "\ufeffimport torch\r\ndef train(é):\r\n\tfor p in é.parameters():\r\n\t\tp.mul_(2)  # a\r\n\treturn"

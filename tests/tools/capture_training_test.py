@@ -163,7 +163,8 @@ class Training(unittest.TestCase):
         with tempfile.TemporaryDirectory() as folder:
             for name, (text, _) in scripts.items():
                 pathlib.Path(folder, f"{name}.py").write_text(text)
-            pathlib.Path(folder, "planted.patched.py").write_text(planted.replace("self.past ==", "self.past.tril() =="))
+            frozen = planted.replace("self.past ==", "self.past.tril() ==")
+            pathlib.Path(folder, "planted.patched.py").write_text(frozen)
             done = subprocess.run([PYTHON, "-B", FOLDER / "train_patched.py", *(f"{name}.py" for name in scripts)],
                                   cwd=folder, env=environment(), capture_output=True, text=True)
         verdicts = dict(re.findall(r"(?m)^(\w+): (.*)", done.stdout))

@@ -37,7 +37,7 @@ def fused_attention(q: Any, k: Any, dims: Any = 4, scale: Any = 1.0, fills: Any 
     if is_plain(dropout, torch.nn.Dropout):
         dropout = dropout.p if dropout.training else 0.0
     holds = all(isinstance(each, (int, float)) for each in (scale, dropout, *fills)) and dropout < 1 and scale > 0 and \
-        q.dim() == k.dim() == dims and q.numel() * k.numel() > 0 and \
+        isinstance(q, torch.Tensor) and q.dim() == k.dim() == dims and q.numel() * k.numel() > 0 and \
         all(each == fills[0] and each <= -1e8 for each in fills) and \
         (softmax is None or is_plain(softmax, torch.nn.Softmax) and softmax.dim in (-1, dims - 1)) and \
         all(is_plain(each, torch.nn.Linear) for each in linears) and \

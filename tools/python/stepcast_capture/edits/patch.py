@@ -1,6 +1,7 @@
 """Turns the changes that an edit asks for (sim/apps/choose/advice/edit.h) into a patch of the user's files."""
 from __future__ import annotations
 
+import ast
 import difflib
 import importlib.util
 import json
@@ -12,7 +13,7 @@ from typing import Any
 from stepcast_capture.edited_sources import with_hunks
 from stepcast_capture.edits import attention, switches, weight_loops
 from stepcast_capture.edits.program import Program
-from stepcast_capture.edits.source import NoPatch, Source
+from stepcast_capture.edits.source import NoPatch, Source, called_name, parent_of
 
 ACTIONS: dict[str, Callable[..., None]] = {"sdpa": attention.fuse, "foreach": weight_loops.use_foreach}
 
@@ -56,16 +57,31 @@ def _folders(files: list[str], of_command: str) -> tuple[pathlib.Path, pathlib.P
     return root or shared, root or shared
 
 
+def _imported_files(file: str, source: Source, folders: set[str]) -> Iterator[str]:
+    """Yields the user's files that `source` may import. A capture has not read those that only a later step needs."""
+    for node in ast.walk(source.tree):
+        names = [node.value] if isinstance(node, ast.Constant) and called_name(parent_of(node)) == "import_module" \
+            else [each.name for each in getattr(node, "names", ()) if isinstance(each, ast.alias)]
+        module = getattr(node, "module", None) or ""
+        start = {os.path.join(os.path.dirname(file), *[".."] * (getattr(node, "level", 0) - 1)), *folders}
+        for name in (module, *(f"{module}.{name}" for name in names)) if names else ():
+            paths = (os.path.join(each, *name.split(".")) + end for each in start for end in (".py", "/__init__.py"))
+            yield from map(os.path.realpath, filter(os.path.isfile, paths))
+
+
 def _patch(request: dict[str, Any]) -> dict[str, Any]:
     originals: dict[str, bytes] = {}
     sources: dict[str, Source] = {}
     changed = sorted({os.path.realpath(each["file"]) for each in (*request["hunks"], *request["changes"])})
     standard = os.path.dirname(os.path.realpath(os.__file__)) + os.sep
     others = (file for file in map(os.path.realpath, request["files"]) if not str(file).startswith(standard))
-    for file in sorted({*changed, *others}):
+    files = sorted({*changed, *others})
+    folders = set(map(os.path.dirname, files))
+    for file in files:  # The list grows by the files that these import.
         originals[file] = pathlib.Path(file).read_bytes()
         data = with_hunks(originals[file], [each for each in request["hunks"] if each["file"] == file])
         sources[file] = Source(data if file in changed else importlib.util.decode_source(data).encode())
+        files += sorted({*_imported_files(file, sources[file], folders)} - {*files})
     program, rule = Program(sources), request["rule"]
     switch = switches.own_switch(program, rule)
     flag = switches.compile_flag(program, switch) if switch and rule == "compile" else ""

@@ -79,7 +79,7 @@ def variables_in(nodes: Any, context: type = ast.Load) -> set[str]:
 @functools.cache
 def _guards() -> dict[str, str]:
     text = pathlib.Path(__file__).with_name("guards.py").read_text()
-    text = re.sub(r"(?s)def \w+\(.*?:\n", lambda head: re.sub(r": Any| -> \w+", "", head[0]).replace(" = ", "="), text)
+    text = re.sub(r"def \w+\([^>]*> \w+:", lambda head: re.sub(r": Any| -> \w+", "", head[0]).replace(" = ", "="), text)
     return {each.name: ast.get_source_segment(text, each) or "" for each in ast.parse(text).body
             if isinstance(each, ast.FunctionDef)}
 
