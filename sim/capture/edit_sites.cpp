@@ -18,8 +18,7 @@ class SiteReader {
     for (Fields& each : objects(fields, "optimizers")) sites.optimizers.push_back(optimizer(each));
     for (Fields& each : objects(fields, "models")) sites.models.push_back(model(each));
     for (Fields& each : objects(fields, "passes"))
-      sites.passes.push_back({location(each, "forward"), location(each, "backward"),
-                              location(each, "update"), text(each, "ddp")});
+      sites.passes.push_back({location(each, "forward"), location(each, "backward")});
     for (Fields& each : objects(fields, "constructors"))
       sites.constructors.push_back({text(each, "class"), location(each, "source")});
     if (const auto first = fields.child("first_steps")) {

@@ -54,11 +54,9 @@ struct ModelSite {
   std::vector<BlockList> blocks = {};
 };
 
-/// The lines of a forward pass, its backward pass and the update in the function that runs both
-/// passes. `update` is empty if another function runs it.
+/// The lines of a forward pass and its backward pass in the function that runs both.
 struct PassSite {
-  SourceLocation forward, backward, update;
-  std::string ddp;  ///< the name of the model's DDP wrapper in that function, if it has one
+  SourceLocation forward, backward;
 };
 
 /// A call that constructs a DataLoader, or an object that configures the training.

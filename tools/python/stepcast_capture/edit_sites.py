@@ -65,7 +65,7 @@ class EditSites:
         forward = direct_caller_of_forward()
         line = source_line(forward.f_back) if forward else line
         self._running_model = self._models.index_of(model, forward, [*args, *kwargs.values()])
-        self._passes.add_model_call(model)
+        self._passes.add_model_call()
         if trained_elements and line not in self._model_calls:
             self._lacks_sdpa |= any(not getattr(type(each), "_supports_sdpa", True) for each in model.modules())
         if trained_elements:

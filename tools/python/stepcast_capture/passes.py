@@ -2,11 +2,7 @@
 Autocast and no_sync() belong into that function."""
 from __future__ import annotations
 
-import dataclasses
 from types import CodeType
-from typing import Any
-
-import torch
 
 from stepcast_capture import script_names
 from stepcast_capture.settings import printable
@@ -33,45 +29,27 @@ def _line(stack: Stack, depth: int) -> str:
     return printable(f"{shown_file(code.co_filename, code.co_name)[0]}:{line}")
 
 
-@dataclasses.dataclass
-class _Pass:
-    ddp_names: list[str]  # for each frame of the model's call, the name of its DDP wrapper there, or ""
-    backward: Stack | None = None
-    update: Stack | None = None
-
-
 class Passes:
     def __init__(self) -> None:
-        self._passes: dict[Stack, _Pass] = {}
+        self._passes: dict[Stack, Stack | None] = {}  # maps each call of a model to its backward pass
         self._phase = ""
 
-    def add_model_call(self, model: Any) -> None:
-        if (stack := _stack()) not in self._passes and len(self._passes) < MAX_PASSES:
-            wrappers = [each for each in (model, *model.children())
-                        if isinstance(each, torch.nn.parallel.DistributedDataParallel)]
-            self._passes[stack] = _Pass([(wrappers and script_names.name_in(frame, wrappers) or [""])[0]
-                                         for frame in script_names.users_frames()])
+    def add_model_call(self) -> None:
+        if len(self._passes) < MAX_PASSES:
+            self._passes.setdefault(_stack(), None)
 
     def add_operator(self, phase: str) -> None:
-        if phase == self._phase:
-            return
+        if phase == "backward" and self._phase != phase:
+            self._passes = {forward: _stack() if backward is None else backward
+                            for forward, backward in self._passes.items()}
         self._phase = phase
-        for each in self._passes.values():
-            if phase == "backward" and each.backward is None:
-                each.backward = _stack()
-            elif phase == "update" and each.backward is not None and each.update is None:
-                each.update = _stack()
 
     def header(self) -> list[dict[str, str]]:
         found = []
-        for forward, each in self._passes.items():
-            if each.backward is None or (depth := _shared_depth(forward, each.backward)) < 0:
+        for forward, backward in self._passes.items():
+            if backward is None or (depth := _shared_depth(forward, backward)) < 0:
                 continue
-            lines = {"forward": _line(forward, depth), "backward": _line(each.backward, depth)}
-            if each.update and _shared_depth(forward, each.update) >= depth:
-                lines["update"] = _line(each.update, depth)
-            if each.ddp_names[depth]:
-                lines["ddp"] = printable(each.ddp_names[depth])
+            lines = {"forward": _line(forward, depth), "backward": _line(backward, depth)}
             if lines not in found:
                 found.append(lines)
         return found
