@@ -1,6 +1,7 @@
 #include "sim/apps/choose/advice/advice_report.h"
 
 #include <algorithm>
+#include <map>
 #include <set>
 #include <tuple>
 #include <utility>
@@ -154,6 +155,19 @@ void add_patch(Document& document, const Advice& advice, const ShownUnit& time) 
     document.command("Apply " + rows, patch->apply_command);
 }
 
+/// Appends the risks of all rows, each text once. A short answer never omits them.
+void add_risks(Document& document, const Advice& advice) {
+  std::map<std::string, std::string> rows_of;
+  for (std::size_t count = 0; const PricedEdit& row : advice.edits)
+    append_item(rows_of[row.edit.caveat], ", ", std::to_string(++count));
+  std::string text;
+  for (const PricedEdit& row : advice.edits)
+    if (const std::string rows = std::exchange(rows_of[row.edit.caveat], "");
+        !rows.empty() && !row.edit.caveat.empty())
+      text += " (" + rows + ") " + row.edit.caveat;
+  if (!text.empty()) document.paragraph("Risks:" + text);
+}
+
 void add_edits(Document& document, const Advice& advice) {
   const ShownUnit time = unit_of_step(advice.edited().step_time);
   document.table(edits_table(advice, time));
@@ -161,10 +175,10 @@ void add_edits(Document& document, const Advice& advice) {
   for (std::size_t count = 0; const PricedEdit& row : advice.edits) {
     const std::string number = std::to_string(++count);
     std::string note = caveats_of(row);
-    const bool has_risk = row.edit.numerics >= Numerics::kPrecision || !row.edit.caveat.empty();
-    const Need need = has_risk ? Need::kEssential : note.empty() ? Need::kMedium : Need::kHigh;
+    const Need need = row.edit.numerics >= Numerics::kPrecision ? Need::kEssential
+                      : note.empty()                            ? Need::kMedium
+                                                                : Need::kHigh;
     append_item(note, " ", row.patch ? row.edit.patch_note : row.edit.how);
-    append_item(note, " ", row.edit.caveat);
     for (const PricedEdit& other : row.alternatives) {
       const double before = other.after.step_time.value() * other.speedup;
       append_item(
@@ -176,6 +190,7 @@ void add_edits(Document& document, const Advice& advice) {
     }
     if (!note.empty()) document.optional(need).paragraph("(" + number + ") " + note);
   }
+  add_risks(document, advice);
   add_patch(document, advice, time);
 }
 

@@ -71,8 +71,8 @@ bool can_compile(const EditableStep& step);
 
 /// The risks that all uses of torch.compile share.
 inline constexpr const char* kCompilerRisks =
-    "Compiled code can change the training: a weight whose requires_grad is turned on later may "
-    "never train, and an unused output gets zero gradients instead of None.";
+    "A weight whose requires_grad is turned on later may never train, later hooks are ignored, and "
+    "unused outputs get zero gradients.";
 
 /// Returns whether the step's model is compiled, and not only a loss that follows its last GEMM.
 bool is_model_compiled(const EditableStep& step);

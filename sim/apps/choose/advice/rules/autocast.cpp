@@ -298,13 +298,10 @@ void enclose_passes(Edit& edit, const EditableStep& step, Dtype half) {
 
 Edit autocast_edit(const EditableStep& step, Dtype half) {
   const std::string brief(name_of(half)), dtype = half == Dtype::kBf16 ? "bfloat16" : "float16";
-  Edit edit{
-      .sources = step.rank().sites.model_calls,
-      .change = "torch.autocast(\"cuda\", torch." + dtype + ")",
-      .caveat =
-          "Keep angles, as of rotary embeddings, in fp32. Code that gets the results must accept " +
-          brief + ", which numpy() may not.",
-      .numerics = Numerics::kPrecision};
+  Edit edit{.sources = step.rank().sites.model_calls,
+            .change = "torch.autocast(\"cuda\", torch." + dtype + ")",
+            .caveat = "Rotary angles and numpy() need fp32.",
+            .numerics = Numerics::kPrecision};
   const auto set = [&](const std::string& name, const std::string& keyword,
                        const std::string& value) {
     edit.change = name + "(" + keyword + "=" + value + ")";

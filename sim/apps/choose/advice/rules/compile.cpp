@@ -152,11 +152,7 @@ std::optional<Finding> find_compile(const EditableStep& step, const Report&) {
   const bool breaks_checkpoint = breaks_graph_in_checkpoint(step);
   CompiledModules compiled{.only_blocks = (step.has("fsdp.*") || breaks_checkpoint) &&
                                           !(model && model->blocks.empty())};
-  Edit edit{
-      .sources = {},
-      .change = "",
-      .caveat = std::string(kCompilerRisks) + " Hooks and methods that are set later are ignored.",
-      .numerics = Numerics::kRounding};
+  Edit edit{.sources = {}, .change = "", .caveat = kCompilerRisks, .numerics = Numerics::kRounding};
   const bool has_flat_parameters = model && model->has_flat_parameters;
   const std::vector<std::string> statements =
       add_statements(edit, compiled, step, breaks_checkpoint);

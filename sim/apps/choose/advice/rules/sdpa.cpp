@@ -387,11 +387,10 @@ Edit attention_edit(const EditableStep& step, const std::vector<Attention>& foun
   SourceWeights weights;
   for (const Attention& attention : found)
     weights[step.op(attention.scores).source] += step.op(attention.scores).outputs[0].bytes;
-  Edit edit{
-      .sources = heaviest_first(step, weights),
-      .change = "F.scaled_dot_product_attention(q, k, v, ...)",
-      .caveat = "SDPA has no double backward pass, and draws other random numbers for dropout.",
-      .numerics = Numerics::kRounding};
+  Edit edit{.sources = heaviest_first(step, weights),
+            .change = "F.scaled_dot_product_attention(q, k, v, ...)",
+            .caveat = "A double backward pass fails, and dropout draws other numbers.",
+            .numerics = Numerics::kRounding};
   const std::string in_library = !edit.sources.empty() && edit.sources[0].is_in_library()
                                      ? "Override the code in " + edit.sources[0].library_file + ". "
                                      : "";
