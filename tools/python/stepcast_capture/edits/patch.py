@@ -66,7 +66,7 @@ def _imported_files(file: str, source: Source, folders: set[str]) -> Iterator[st
         start = {os.path.join(os.path.dirname(file), *[".."] * (getattr(node, "level", 0) - 1)), *folders}
         for name in (module, *(f"{module}.{name}" for name in names)) if names else ():
             paths = (os.path.join(each, *name.split(".")) + end for each in start for end in (".py", "/__init__.py"))
-            yield from map(os.path.realpath, filter(os.path.isfile, paths))
+            yield from (os.path.realpath(path) for path in paths if os.path.isfile(path))
 
 
 def _patch(request: dict[str, Any]) -> dict[str, Any]:
@@ -76,7 +76,7 @@ def _patch(request: dict[str, Any]) -> dict[str, Any]:
     standard = os.path.dirname(os.path.realpath(os.__file__)) + os.sep
     others = (file for file in map(os.path.realpath, request["files"]) if not str(file).startswith(standard))
     files = sorted({*changed, *others})
-    folders = set(map(os.path.dirname, files))
+    folders = {str(os.path.dirname(file)) for file in files}
     for file in files:  # The list grows by the files that these import.
         originals[file] = pathlib.Path(file).read_bytes()
         data = with_hunks(originals[file], [each for each in request["hunks"] if each["file"] == file])
