@@ -70,6 +70,12 @@ WINDOW = """class Window(Block):
     def __init__(self):
         super().__init__()
         self.past = self.past.triu(-9)"""
+# It changes one function, as quantization-aware training does.
+MODE = """class Mode(torch.overrides.TorchFunctionMode):
+    def __torch_function__(self, func, types, args=(), kwargs=None):
+        out = func(*args, **kwargs or {})
+        return out * out if func.__name__ == "softmax" else out.neg_() if func.__name__ == "mul_" else out
+$"""
 # The edit, a part of the verdict, and pairs of a text of SCRIPT and its replacement, in which $ stands for that text.
 CASES = [
     ("sdpa", "same"),
@@ -122,7 +128,11 @@ CASES = [
     ("sdpa", "same", "w = q", "q, k = q.double(), k.double()\n$", "return w @ v", "return w.type_as(v) @ v"),
     ("sdpa", "same", "Dropout(0.1)", "Dropout(0)", "return x + y", "if epoch: y.view(6, -1)[0] = 0\n$",
      MASK, "if epoch:\n    w = w.masked_fill(torch.arange(12) > 8, -1e9)"),
+    ("sdpa", "same", "def update", MODE, "out = model", "with Mode() if epoch else torch.enable_grad(): $"),
     ("foreach", "same"),
+    ("foreach", "same", "def update", MODE, END, "with Mode() if epoch else torch.no_grad():\n  $"),
+    ("foreach", "same", "mean.detach()", "if weight.grad is not None:\n    $", "weight.data", "weight.grad",
+     END, "if epoch: model.module.blocks[0].zero_grad()\n$"),
     ("foreach", "run the original", ZIP, "zip(results * 2, results * 2)"),
     ("foreach", "run the original", ZIP, "zip(results, results[2:] + results[:2])"),
     ("foreach", "no known equivalent", "def update",

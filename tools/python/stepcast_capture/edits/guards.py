@@ -41,7 +41,7 @@ def fused_attention(q: Any, k: Any, dims: Any = 4, scale: Any = 1.0, fills: Any 
         all(each == fills[0] and each <= -1e8 for each in fills) and \
         (softmax is None or is_plain(softmax, torch.nn.Softmax) and softmax.dim in (-1, dims - 1)) and \
         all(is_plain(each, torch.nn.Linear) for each in linears) and \
-        all(each in (q.dtype, torch.float32) for each in dtypes)
+        all(each in (q.dtype, torch.float32) for each in dtypes) and not torch.overrides.has_torch_function((q, k))
     return attend if holds else None
 
 
@@ -56,7 +56,7 @@ def are_independent(lists: Any, numbers: Any, factors: Any) -> bool:
     fp64, since torch._foreach_mul_() may round its factor to 16 bits."""
     scalars = [each for each in factors if not isinstance(each, (int, float))]
     tensors = [each for values in lists for each in values] + scalars
-    return all(isinstance(each, (int, float)) for each in numbers) and \
+    return all(isinstance(each, (int, float)) for each in numbers) and not torch.overrides.has_torch_function(tensors) and \
         all(torch.is_tensor(each) and each.dtype in (torch.float32, torch.float64) and
             each.layout == torch.strided and each.device == tensors[0].device for each in tensors) and \
         all(each.dim() == 0 for each in scalars) and len({each.untyped_storage() for each in tensors}) == len(tensors)

@@ -66,6 +66,8 @@ class _SmallCopy:
                 (value.untyped_storage()._cdata, value.storage_offset(), value.shape, value.stride())
             if key not in self.tensors:
                 self.tensors[key] = self._tensor(value, depth)
+            if self._updates and value.is_leaf and value.grad is not None:
+                self.tensors[key].grad = self.of(value.grad, depth)
             return self.tensors[key]
         if type(value) is int:
             return value if self._updates else min(value, SIZE)
