@@ -27,6 +27,17 @@ def create_optimizer(model):
     weights, biases = ([p for p in model.parameters() if p.dim() == n] for n in (2, 1))
     return torch.optim.AdamW([{"params": weights}, {"params": biases, "weight_decay": 0}])
 """
+SCALED = """import torch
+from optimizer_factory import create_optimizer
+model, scaler = torch.nn.Linear(8192, 8192).cuda(), torch.amp.GradScaler()
+optimizer = create_optimizer(model)
+for _ in range(6):
+    with torch.autocast("cuda"):
+        loss = model(torch.randn(64, 8192, device="cuda")).sum()
+    scaler.scale(loss).backward()
+    scaler.step(optimizer)
+    scaler.update()
+"""
 # Compiled, this model would never train its body (PyTorch 2.10).
 UNFREEZING = """import argparse, torch
 parser = argparse.ArgumentParser()
@@ -177,6 +188,18 @@ class Patches(InAFolder):
         self.assertIn("has not written run.captures/1-fused_optimizer.patch", advice["warnings"][-1])
         header = json.loads(gzip.decompress((self.folder / "run.capture.gz").read_bytes()).splitlines()[1][5:])
         self.assertEqual([group["weights"] for group in header["optimizers"][0]["groups"]], [4 * 4096 ** 2, 4 * 4096])
+
+    def test_a_librarys_optimizer_under_a_loss_scaler_is_only_estimated(self) -> None:
+        """The scaler treats an optimizer that was constructed as a fused one otherwise than the described edit."""
+        library = self.folder / "site-packages/optimizer_factory"
+        library.mkdir(parents=True)
+        (library / "__init__.py").write_text(FACTORY)
+        (self.folder / "scaled.py").write_text(SCALED)
+        self.answer(*"capture --topology l40s -o run.json --".split(), f"PYTHONPATH={library.parent}", PYTHON,
+                    "scaled.py")
+        row, = (row for row in self.answer("explain", "run.json", "--check")["advice"]["edits"]
+                if row["rule"] == "fused_optimizer")
+        self.assertFalse(row["is_gain_checked"])
 
 
 if __name__ == "__main__":

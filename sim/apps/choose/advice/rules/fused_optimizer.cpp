@@ -146,12 +146,14 @@ Edit fused_edit(const EditableStep& step, const Update& first) {
 std::optional<Finding> find_fused_optimizer(const EditableStep& step, const Report&) {
   const std::vector<Update> updates = unfused_updates(step);
   if (updates.empty()) return {};
-  const Edit edit = fused_edit(step, updates[0]);
+  Edit edit = fused_edit(step, updates[0]);
   // GradScaler leaves its check to an optimizer only if that was constructed as a fused one.
   const bool is_set_later =
       std::ranges::any_of(step.rank().sites.optimizers, [](const RecordedOptimizer& each) {
         return each.source.is_in_library() && !each.source.has_path("transformers/trainer");
       });
+  // A check constructs it so, and would therefore measure another edit.
+  if (is_set_later && step.has("_amp_foreach_*")) edit.changes.clear();
   return Finding{edit, [updates, is_set_later](EditableStep& edited) {
                    const bool has_scaler = edited.has("_amp_foreach_*") && !is_set_later;
                    for (const Update& update : updates) {
