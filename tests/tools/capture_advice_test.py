@@ -159,7 +159,8 @@ class Patches(InAFolder):
         script = self.folder / "deep.py"
         capture = [*"capture --topology a100 -o run.json --".split(), PYTHON, script.name]
         script.write_text(DEEP.format("block(x)"))
-        self.assertIn("does not fit", stepcast(self.folder, *capture).stderr)
+        suggested, = re.findall(r"`stepcast ([^`]*)` predicts anyway", stepcast(self.folder, *capture).stderr)
+        self.assertGreater(self.answer(*suggested.split())["peak_memory_bytes"], 80 * 2 ** 30)
         row = self.answer("explain", "run.json", "--check")["advice"]["edits"][0]
         self.assertEqual((row["rule"], row["is_gain_checked"], "patch" in row), ("checkpointing", True, False))
         script.write_text(DEEP.format("torch.utils.checkpoint.checkpoint(block, x, use_reentrant=False)"))

@@ -19,6 +19,7 @@
 #include "sim/report/host_report.h"
 #include "sim/stepcast.h"
 #include "tools/cli/common/adapter_advice.h"
+#include "tools/cli/common/answer.h"
 
 namespace stepcast::cli {
 
@@ -275,6 +276,11 @@ void require_fit(const Scenario& scenario, const Report& report, Activity* activ
   if (report.fit != Fit::kDoesNotFit) return;
   const MemoryRemedies remedies =
       scenario.recorded ? MemoryRemedies{} : remedies_with_progress(scenario, activity, arguments);
+  // `capture` reports this error too, and has no --ignore-memory.
+  const std::string anyway =
+      (scenario.recorded ? "`stepcast predict " + pasteable(scenario.file) + " --ignore-memory`"
+                         : "--ignore-memory") +
+      " predicts anyway";
   for (const StageMemory& stage : report.memory)
     if (!stage.fits_on_host())
       throw Error(
@@ -290,8 +296,7 @@ void require_fit(const Scenario& scenario, const Report& report, Activity* activ
                        (stage.host_parts.pinned_rounding > stage.on_host - stage.host_capacity
                             ? "it may fit without pin_memory; "
                             : "") +
-                       "--ignore-memory predicts anyway" + shared_host_text(scenario) + "\n" +
-                       scenario.file + ": " +
+                       anyway + shared_host_text(scenario) + "\n" + scenario.file + ": " +
                        (scenario.recorded ? "Try a larger shard group, or remove offload"
                                           : remedies_text(scenario, remedies, activity, arguments)),
             .code = problem_code::kOutOfHostMemory,
@@ -307,7 +312,7 @@ void require_fit(const Scenario& scenario, const Report& report, Activity* activ
                    to_text(report.memory_capacity) + peak_remarks(scenario, report) +
                    or_for_form(std::string("; `stepcast memory` shows the breakdown, ") +
                                (scenario.recorded ? "" : "`stepcast search` looks for a plan, ") +
-                               "--ignore-memory predicts anyway") +
+                               anyway) +
                    ". " +
                    (fullest.peaks_without_activations() ? "" : assumed_lengths_text(scenario)) +
                    remedies_text(scenario, remedies, activity, arguments),
