@@ -30,6 +30,8 @@ TEST_P(Rewrite, EqualsTheCaptureOfTheEditedScript) {
   ASSERT_TRUE(script.find(rule, original));
   const std::string line = script.find(rule, original)->edit.sources.at(0).text;
   EXPECT_EQ(std::ranges::count(marked_lines(edit.rule), line), 1) << line;
+  const Edit found = script.find(rule, original)->edit;
+  EXPECT_TRUE(found.numerics == Numerics::kSame || !found.caveat.empty()) << "it states no risk";
   EXPECT_FALSE(EditedScript(after, after.recorded->origin.file).find(rule, captured));
   ASSERT_TRUE(script.apply(rule, original));
   const Report rewritten = predict(script.scenario(original)).report;

@@ -124,6 +124,8 @@ class Patches(InAFolder):
         shutil.copy(self.folder / "accumulating.py", self.folder / "original.py")
         (self.folder / patch["file"]).write_text("mine")
         text = stepcast(self.folder, "explain", "run.json", "--check").stdout
+        for row in rows:  # The answer says how to make each row that has no patch.
+            self.assertTrue("patch" in row or row["how"][:40] in " ".join(text.split()), row["rule"])
         command = text.partition(f"Apply row {number}: ")[2].splitlines()[0]
         self.assertEqual((self.folder / patch["file"]).read_text(), "mine")
         subprocess.run(command, shell=True, cwd=self.folder, check=True)

@@ -175,9 +175,10 @@ void add_edits(Document& document, const Advice& advice) {
   for (std::size_t count = 0; const PricedEdit& row : advice.edits) {
     const std::string number = std::to_string(++count);
     std::string note = caveats_of(row);
-    const Need need = row.edit.numerics >= Numerics::kPrecision ? Need::kEssential
-                      : note.empty()                            ? Need::kMedium
-                                                                : Need::kHigh;
+    // After a check, the note is all that says how to make a row that has no patch.
+    const bool is_essential =
+        row.edit.numerics >= Numerics::kPrecision || !row.why_no_patch.empty();
+    const Need need = is_essential ? Need::kEssential : note.empty() ? Need::kMedium : Need::kHigh;
     append_item(note, " ", row.patch ? row.edit.patch_note : row.edit.how);
     for (const PricedEdit& other : row.alternatives) {
       const double before = other.after.step_time.value() * other.speedup;

@@ -31,7 +31,7 @@ void convert_models(Edit& edit, const EditableStep& step) {
     insert_code(edit, model.before, model.name + ".to(memory_format=torch.channels_last)");
     names += (names.empty() ? "`" : " and `") + model.name + "`";
   }
-  edit.how = "Convert " + names + " before that line. " + edit.how;
+  edit.how = "Convert " + names + " before that line.";
 }
 
 std::optional<Finding> find_channels_last(const EditableStep& step, const Report&) {
@@ -44,7 +44,7 @@ std::optional<Finding> find_channels_last(const EditableStep& step, const Report
     return {};
   Finding finding{{.sources = placement_sources(step),
                    .change = "model.to(memory_format=torch.channels_last)",
-                   .how = "Where view() then fails, use reshape().",
+                   .caveat = "Where view() then fails, use reshape().",
                    .numerics = Numerics::kRounding}};
   if (has_grouped_convolutions(step)) {
     finding.edit.how = "Time it first: grouped convolutions can become several times slower.";

@@ -99,12 +99,12 @@ std::optional<Finding> find_loop_over_weights(const EditableStep& step, const Re
     kernels += std::ssize(loop);
     for (const Position at : loop) ++counts[step.op(at).source];
   }
-  Edit edit{.sources = heaviest_first(step, counts),
-            .change = "torch._foreach_* instead of " + counted(kernels, "kernel"),
-            .how =
-                "Pass all weights as lists, as to torch._foreach_lerp_() or torch._foreach_norm(). "
-                "The tensors must not share memory.",
-            .numerics = Numerics::kRounding};
+  Edit edit{
+      .sources = heaviest_first(step, counts),
+      .change = "torch._foreach_* instead of " + counted(kernels, "kernel"),
+      .how = "Pass all weights as lists, as to torch._foreach_lerp_() or torch._foreach_norm().",
+      .caveat = "Made by hand, it updates tied tensors in another order.",
+      .numerics = Numerics::kRounding};
   if (!edit.sources.empty()) {  // A patch covers the file with most of the kernels.
     ScriptChange& change = edit.changes.emplace_back(ScriptChange{kUseForeach, edit.sources});
     std::erase_if(change.lines, [&](const SourceLocation& source) {

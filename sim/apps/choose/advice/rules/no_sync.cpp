@@ -68,8 +68,8 @@ std::optional<Finding> find_no_sync(const EditableStep& step, const Report&) {
                 "Enclose both the forward and the backward pass of every microbatch but the last "
                 "before each update, also that of an epoch's remainder.",
             .caveat =
-                "Until that last one, each rank has its own gradients, so nothing may clip, log or "
-                "apply them, and all ranks must agree on which one is the last.",
+                "Until a step's last microbatch, each rank has its own gradients, so nothing may "
+                "clip, log or apply them, and all ranks must agree on which one is the last.",
             .numerics = Numerics::kRounding,
             .changes_collectives = true};
   if (const std::vector<PassSite>& sites = step.rank().sites.passes;

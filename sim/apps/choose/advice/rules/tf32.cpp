@@ -19,7 +19,10 @@ std::optional<Finding> find_tf32(const EditableStep& step, const Report&) {
       share_of_flops(step, is_fp32_gemm) < kLeastShare)
     return {};
   const std::string code = "torch.set_float32_matmul_precision(\"high\")";
-  Edit edit{.sources = placement_sources(step), .change = code, .numerics = Numerics::kPrecision};
+  Edit edit{.sources = placement_sources(step),
+            .change = code,
+            .caveat = "Rotary angles need full fp32.",
+            .numerics = Numerics::kPrecision};
   if (const ModelSite* const model = named_model(step)) {
     edit.sources.clear();
     insert_code(edit, model->named.before, code);
