@@ -56,7 +56,8 @@ def are_independent(lists: Any, numbers: Any, factors: Any) -> bool:
     fp64, since torch._foreach_mul_() may round its factor to 16 bits."""
     scalars = [each for each in factors if not isinstance(each, (int, float))]
     tensors = [each for values in lists for each in values] + scalars
-    return all(isinstance(each, (int, float)) for each in numbers) and not torch.overrides.has_torch_function(tensors) and \
+    return all(isinstance(each, (int, float)) for each in numbers) and \
+        not torch.overrides.has_torch_function(tensors) and \
         all(torch.is_tensor(each) and each.dtype in (torch.float32, torch.float64) and
             each.layout == torch.strided and each.device == tensors[0].device for each in tensors) and \
         all(each.dim() == 0 for each in scalars) and len({each.untyped_storage() for each in tensors}) == len(tensors)
