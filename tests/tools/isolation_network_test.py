@@ -79,7 +79,8 @@ class Network(Isolated):
         for command in (
                 "echo x > /dev/tcp/127.0.0.1/{port}", compiled("client", STATIC_CLIENT) + " {port}",
                 "env -i bash -c 'echo x > /dev/tcp/localhost/{port}'",
-                f"{PYTHON} -c 'import http.client as h; h.HTTPConnection(\"127.0.0.1:{{port}}\").request(\"PUT\", \"/\")'",
+                PYTHON + " -c 'import http.client as h; "
+                """h.HTTPConnection("127.0.0.1:{port}").request("PUT", "/")'""",
                 python("AF_INET", "SOCK_STREAM", None, "s.connect(('0.0.0.0', {port}))")):
             server, port = self.tcp_server()
             clients[command.format(port=port)] = server
@@ -93,7 +94,8 @@ class Network(Isolated):
                 server = self.server(getattr(socket, family), socket.SOCK_DGRAM, address)
                 clients[python(family, "SOCK_DGRAM", server.getsockname(), calls)] = server
         (self.project / "run").symlink_to(self.home / "work")
-        for bound, used in [(str(self.project / "db.sock"), "db.sock"), (str(self.home / "work/db.sock"), "run/db.sock"),
+        for bound, used in [(str(self.project / "db.sock"), "db.sock"),
+                            (str(self.home / "work/db.sock"), "run/db.sock"),
                             (f"\0{self.home} {self.mechanism} {self.user} {os.urandom(4).hex()}",) * 2]:
             clients[python("AF_UNIX", "SOCK_STREAM", used)] = self.server(socket.AF_UNIX, socket.SOCK_STREAM, bound)
         os.mkfifo(self.project / "jobs")
@@ -149,7 +151,8 @@ print("all reached", len(if_nameindex()) > 0)"""
         script = f"""{own_address}; echo > /dev/udp/127.0.0.11/53 && echo looked up
             echo > /dev/tcp/192.0.2.1/443; echo > /dev/udp/192.0.2.1/443"""
         output = self.output("bash", "-c", script, caller=("unshare", "--net", "--mount", "sh", "-ec", setup, "sh"))
-        self.assertRegex(output, r"(?s)\n192.0.2.7\n.*BrokenPipe.*looked up\n.*has blocked access to 192.0.2.1 port 443\.")
+        self.assertRegex(output,
+                         r"(?s)\n192.0.2.7\n.*BrokenPipe.*looked up\n.*has blocked access to 192.0.2.1 port 443\.")
 
     def test_no_network_gives_the_command_its_own_ports(self) -> None:
         command = python("AF_INET", "SOCK_STREAM", self.tcp_server()[0].getsockname(), "s.bind(a); print('bound')")
@@ -190,7 +193,8 @@ while socket.socket().connect_ex(address) == 111:
                 stack.callback(job.kill)
                 self.make_project()
                 output = self.output("bash", "-c", f"""kill -0 {job.pid} && echo found; kill {job.pid}
-                    kill -- -{job.pid}; {PYTHON} -c 'import os, signal as s; s.pidfd_send_signal(os.pidfd_open({job.pid}), 9)'
+                    kill -- -{job.pid}
+                    {PYTHON} -c 'import os, signal as s; s.pidfd_send_signal(os.pidfd_open({job.pid}), 9)'
                     sleep 600 & kill -9 $!; wait $!; echo own $?; timeout 0.1 sleep 600; echo group $?""")
                 self.assertIsNone(job.poll())
                 self.assertRegex(output, rf"(?s)found\n.*own 137\ngroup 124\n.*blocked access to .*process {job.pid}")
