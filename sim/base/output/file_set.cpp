@@ -4,7 +4,6 @@
 #include <unistd.h>
 
 #include <filesystem>
-#include <ranges>
 
 #include "sim/base/error.h"
 
@@ -45,13 +44,13 @@ void FileSet::add(const std::string& path, std::string_view bytes, unsigned mode
 void FileSet::commit() try {
   for (ReplacingFile& file : files_) file.close_under_name();
   for (ReplacingFile& file : files_) file.replace(/*keeps_old=*/files_.size() > 1);
-  for (const std::string& path : std::views::reverse(removed_))
-    if (std::error_code failed; !std::filesystem::remove(path, failed) && failed)
-      throw Error(ErrorKind::kIo, path + ": cannot remove: " + failed.message());
+  for (; !removed_.empty(); removed_.pop_back())
+    if (std::error_code failed; !std::filesystem::remove(removed_.back(), failed) && failed)
+      throw Error(ErrorKind::kIo, removed_.back() + ": cannot remove: " + failed.message());
   for (ReplacingFile& file : files_) file.finish();
   discard();
 } catch (...) {
-  for (ReplacingFile& file : std::views::reverse(files_)) file.restore();
+  for (auto file = files_.rbegin(); file != files_.rend(); ++file) file->restore();
   discard();
   throw;
 }

@@ -220,7 +220,7 @@ void export_chakra(const Scenario& scenario, const std::string& prefix,
     if (!old_ranks) old_ranks = ranks_in_groups(groups_file);
     check_derived_output(file, [&](std::string_view old) {
       return is_exported(old) &&
-             (std::cmp_less(rank, *old_ranks) || old.find("comm_way") != old.npos);
+             (std::cmp_less(rank, *old_ranks) || old.find("comm_way") != std::string_view::npos);
     });
     files.remove(file);
   }
