@@ -8,7 +8,7 @@
 #include <set>
 #include <tuple>
 
-#include "sim/apps/interop/timings/times_recorder.h"
+#include "sim/apps/interop/importers/logs/log_measurement.h"
 #include "sim/apps/rl/rl/rl_prediction.h"
 #include "sim/apps/rl/verl/verl_import.h"
 #include "sim/base/file_pieces.h"
@@ -232,13 +232,17 @@ MeasuredRun judged_rl_run(const std::string& name, const RlScenario& run,
   return judged;
 }
 
-/// Returns a warning if `argument` is the log of a failed run, or a pair with such a log.
-std::optional<Note> failure_in_rl_log(const std::string& argument) {
+/// Notes the failure of the run, if `argument` is a log or a pair with a log that shows one.
+void note_failure_of_rl_log(const std::string& argument, const MeasurementContext& context,
+                            RunTimes& times) {
   for (const std::string& file : {argument, argument.substr(argument.find('+') + 1)})
     if (std::error_code failed;
-        spool_if_piped(file) || std::filesystem::is_regular_file(file, failed))
-      return read_training_log(file).times->ending.warning();
-  return std::nullopt;
+        spool_if_piped(file) || std::filesystem::is_regular_file(file, failed)) {
+      std::vector<Note> notes;
+      add_logged_failure(read_training_log(file), context.readings, times, notes);
+      for (const Note& note : notes) context.notes.add(note_about_file(argument, note));
+      return;
+    }
 }
 
 /// Collects measured RL runs. Each run is simulated and must pass the same plausibility checks as
@@ -256,11 +260,7 @@ class RlRuns {
     const RlPrediction prediction = finish_prediction(run, rl_work(run));
     const Seconds measured = run.rl.measured.step_time, simulated = prediction.report.step_time;
     MeasuredRun one = judged_rl_run(file, run, prediction);
-    if (const auto failure = failure_in_rl_log(file)) {
-      context_.notes.add(note_about_file(file, *failure));
-      one.times.failure = failure->text;
-      one.times.is_failure_in_doubt = failure->code == kLossMissing;
-    }
+    note_failure_of_rl_log(file, context_, one.times);
     add_judged_run(std::move(one), judged.runs);
     Observation step;
     step.regime = prediction.report.regime;

@@ -43,14 +43,17 @@ bool shows_counts_per_step(const SeriesTimeline& timeline, std::span<const Witne
          });
 }
 
-CounterReading assumed_counter(const RecordSeries& series, Counts counts,
-                               const std::string& reason) {
+CounterReading assumed_counter(const RecordSeries& series, Counts counts, const std::string& reason,
+                               bool is_certain = false) {
   const char* const name = counts == Counts::kMicrobatches ? "microbatches"
                            : counts == Counts::kSamples    ? "samples"
                                                            : "tokens";
-  return {counts, warning_note("counter_is_not_steps",
-                               counter_name(series) + " is taken to count " + name + ": " + reason +
-                                   "; if it counts optimizer steps, add --measured-as steps")};
+  return {counts, warning_note(
+                      "counter_is_not_steps",
+                      counter_name(series) + " is taken to count " + name + ": " + reason +
+                          "; if it counts optimizer steps, add --measured-as steps",
+                      is_certain ? MessageFields()
+                                 : MessageFields{{kFirstReading, name}, {kOtherReading, "steps"}})};
 }
 
 FieldRole counter_role(const RecordSeries& series) {
@@ -75,14 +78,15 @@ CounterReading counter_of_amount(const SeriesTimeline& timeline,
   if (!series.is_bar &&
       !std::ranges::all_of(witnesses_of(timeline, stated, false), &Witness::is_clock))
     return {counts};
-  return {
-      counts,
-      warning_note(
-          "counter_is_not_steps",
-          counter_name(series) + " is taken to count the work of all GPUs, but advances by " +
-              with_thousands(stride) + ", which is no multiple of their batch of " +
-              with_thousands(batch) +
-              "; if it counts that of one rank, give the speed itself, as in --measured 1.25s")};
+  return {counts,
+          warning_note(
+              "counter_is_not_steps",
+              counter_name(series) + " is taken to count the work of all GPUs, but advances by " +
+                  with_thousands(stride) + ", which is no multiple of their batch of " +
+                  with_thousands(batch) +
+                  "; if it counts that of one rank, give the speed itself, as in --measured 1.25s",
+              {{kFirstReading, counts == Counts::kSamples ? "samples" : "tokens"},
+               {kOtherFactor, number_text(1 / job.gpus)}})};
 }
 
 /// Returns whether the counter may count epochs, as the "step" of TensorBoard often does: it rises
@@ -108,7 +112,8 @@ CounterReading steps_or_epochs(const RecordSeries& series, std::span<const State
           warning_note("counter_may_count_epochs",
                        counter_name(series) + " is taken to count optimizer steps, but " + sign +
                            "; confirm it with --measured-as steps, or state "
-                           "an epoch's length, as in --measured-as 500steps/epoch")};
+                           "an epoch's length, as in --measured-as 500steps/epoch",
+                       {{kFirstReading, "steps"}, {kOtherReading, "2steps/epoch"}})};
 }
 
 /// Reads the counter of a job that accumulates gradients. `timer` may be null.
@@ -126,7 +131,7 @@ CounterReading steps_or_microbatches(const SeriesTimeline& timeline,
       "the scenario accumulates " + number_text(job.microbatches) + " microbatches per step";
   if (shows_microbatches && !shows_steps)
     return assumed_counter(series, Counts::kMicrobatches,
-                           accumulates + ", and the logged amounts agree");
+                           accumulates + ", and the logged amounts agree", /*is_certain=*/true);
   if (known == Counts::kMicrobatches)
     return assumed_counter(series, known,
                            accumulates + ", and this program counts the data loader's batches");
@@ -138,7 +143,8 @@ CounterReading steps_or_microbatches(const SeriesTimeline& timeline,
   if (needs_microbatches(job.least_seconds) ||
       (job.least_seconds > 0 && needs_microbatches(job.flops / job.peak_flops)))
     return assumed_counter(series, Counts::kMicrobatches,
-                           accumulates + ", and steps that short would exceed the peak FLOP/s");
+                           accumulates + ", and steps that short would exceed the peak FLOP/s",
+                           /*is_certain=*/true);
   // A loop over an epoch's batches prints whole epochs, and one over steps prints their fractions.
   const auto epoch = series.column_of(FieldRole::kEpoch);
   if (const SeriesRow& last = series.rows.back();
@@ -158,7 +164,8 @@ CounterReading steps_or_microbatches(const SeriesTimeline& timeline,
       Counts::kSteps,
       warning_note("counter_may_count_microbatches",
                    counter_name(series) + " is taken to count optimizer steps, but " + accumulates +
-                       "; confirm it with --measured-as steps, or add --measured-as microbatches")};
+                       "; confirm it with --measured-as steps, or add --measured-as microbatches",
+                   {{kFirstReading, "steps"}, {kOtherReading, "microbatches"}})};
 }
 
 CounterReading what_is_counted(const SeriesTimeline& timeline, const LogHints& hints,
@@ -200,7 +207,8 @@ CounterReading what_is_counted(const SeriesTimeline& timeline, const LogHints& h
       if (per_step > 1 &&
           (std::fmod(timeline.steps_per_report(), per_step) == 0 || is_about(bar_stride, per_step)))
         return assumed_counter(series, job.tokens == job.samples ? Counts::kSamples : counts,
-                               "it advances by whole batches, and too fast for steps");
+                               "it advances by whole batches, and too fast for steps",
+                               /*is_certain=*/true);
   if (is_named_for_steps) return {Counts::kSteps};
   if (chosen->is_clock() && may_count_epochs(timeline, chosen->seconds()))
     return steps_or_epochs(series, stated, "is slow enough to count epochs");
@@ -216,7 +224,8 @@ CounterReading what_is_counted(const SeriesTimeline& timeline, const LogHints& h
                 "counter_may_count_microbatches",
                 counter_name(series) +
                     " is taken to count the captured steps; confirm it with --measured-as steps, "
-                    "or state the gradient accumulation, as in --measured-as 4microbatches/step")};
+                    "or state the gradient accumulation, as in --measured-as 4microbatches/step",
+                {{kFirstReading, "steps"}, {kOtherReading, "2microbatches/step"}})};
   if (job.microbatches <= 1) return {Counts::kSteps};
   return steps_or_microbatches(timeline, witnesses, timer);
 }

@@ -94,8 +94,7 @@ void record_event(std::string_view event, TimesRecorder& recorder) {
   for (WireFields value{wire_field(event, kEventSummary).bytes}; value.next();) {
     const std::string_view tag = wire_field(value.bytes, kValueTag).bytes;
     const double scalar = scalar_in(value.bytes).value_or(kMaxLoggedNumber);
-    if (!std::isfinite(scalar)) recorder.add_nonfinite_scalar(tag);
-    if (std::abs(scalar) < kMaxLoggedNumber && step < kMaxLoggedNumber)
+    if ((std::abs(scalar) < kMaxLoggedNumber || !std::isfinite(scalar)) && step < kMaxLoggedNumber)
       recorder.add_scalar(tag, scalar, step, date_of_event(event));
   }
 }

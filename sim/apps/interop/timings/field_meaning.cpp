@@ -214,62 +214,7 @@ std::string without_false_units(const std::string& name) {
   return result;
 }
 
-LossRank rank_of_loss(const NameWords& words, const FieldMeaning& meaning) {
-  // The name of the last number in "grad_norm null loss 3.1" begins with a field that has none.
-  const std::string spaced = ' ' + lower_case(meaning.name);
-  for (const std::string_view value :
-       {" nan ", " inf ", " null ", " none ", " n/a ", " true ", " false "})
-    if (const std::size_t at = spaced.rfind(value); at != std::string::npos)
-      return field_meaning(meaning.name.substr(at + value.size() - 1), "").loss_rank;
-  // The added word makes a perplexity count as a loss.
-  if (meaning.role != FieldRole::kLoss || !names_training_loss("loss " + meaning.name))
-    return LossRank::kNone;
-  // "nan_loss" counts losses, and the word "per" stands for the slash of "train/loss".
-  if (has_listed_word(words, "aux* z zloss kl balanc* router nan") ||
-      is_listed(words.back(), "weight* coef* tokens count"))
-    return LossRank::kAuxiliary;
-  if (has_listed_word(words, "scale* clip*")) return LossRank::kScaled;
-  const bool is_plain = std::ranges::all_of(words, [](const std::string& word) {
-    return is_listed(word, "loss train training total per");
-  });
-  return is_plain ? LossRank::kPlain : LossRank::kNamed;
-}
-
-/// Returns whether the `ending` of a loss's name, such as "_clipped_frac", makes it another
-/// quantity. Any ending that is not known leaves it a loss.
-bool names_quantity_of_scaling(std::string_view ending) {
-  return (take_prefix(ending, "_scaled_") || take_prefix(ending, "_clipped_")) &&
-         is_listed(ending,
-                   "frac fraction token_frac token_fraction ratio rate count by_factor grad grads "
-                   "gradient gnorm gradnorm grad_norm gradient_norm");
-}
-
 }  // namespace
-
-bool names_training_loss(std::string_view name) {
-  std::string words = lower_case(name);
-  std::ranges::replace_if(
-      words, [](char c) { return !is_ascii_letter(c); }, ' ');
-  // Marian, Paddle and MXNet use these names. Within any other, "cost" is usually a time.
-  bool is_loss = words == "cost" || words == "avg cost" || words == "train cost";
-  std::string ending;  // the words after the last one for a loss, joined by underscores
-  for (const std::string& word : split_at(words, " ")) {
-    // Records, limits and the results of evaluations start as placeholders.
-    if (is_listed(word, "best* lowest min max prev* threshold eval* val valid* test if"))
-      return false;
-    // "loss_scale" and "loss/clipfrac" are no losses, but "scaled_loss" and "clip_loss" are.
-    if (is_listed(word, "scale* clip*") && !is_listed(word, "scaled clipped")) is_loss = false;
-    const bool is_loss_word = is_listed(word, "*loss loss* nll xent crossentropy");
-    is_loss |= is_loss_word;
-    if (is_loss_word)
-      ending.clear();
-    else
-      ending += '_' + word;
-  }
-  // These name a factor and a norm. "loss_scaled_by_8" and "loss_scaled_norm" may be losses.
-  if (words.ends_with("loss scaled by") || words.ends_with("loss clipped norm")) return false;
-  return (is_loss && !names_quantity_of_scaling(ending)) || words.ends_with("cross entropy");
-}
 
 double take_multiplier(std::string_view& suffix) {
   constexpr std::pair<std::string_view, double> kMultipliers[] = {
@@ -315,7 +260,6 @@ FieldMeaning field_meaning(std::string_view label, std::string_view suffix) {
       (has_listed_word(words, "dev") && !is_listed(meaning.key, "*_per_*_per_dev"));
   meaning.unit = filled_unit(after, unit_named(metric));
   meaning.role = role_of_field(words, meaning);
-  meaning.loss_rank = rank_of_loss(words, meaning);
   meaning.has_plain_name &= !label.empty();
   // A program may switch between "980 ms/step", "1.2 s/step" and "0.8 it/s" for one field.
   if (label.empty() && meaning.clarity == FieldMeaning::Clarity::kPerStep &&

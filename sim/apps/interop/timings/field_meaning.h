@@ -35,15 +35,6 @@ enum class FieldRole : std::uint8_t {
   kUpdateCounter,
 };
 
-/// How surely a name is that of the whole training loss, in ascending order.
-enum class LossRank : std::uint8_t {
-  kNone,
-  kAuxiliary,  ///< "aux_loss", "loss_weight"
-  kScaled,     ///< "clip_loss", "scaled_loss"
-  kNamed,      ///< "lm_loss", "ppl"
-  kPlain,      ///< "loss", "train/loss"
-};
-
 struct FieldMeaning {
   /// How clearly the name of a speed says that it covers a whole training step.
   enum class Clarity : std::uint8_t {
@@ -60,7 +51,6 @@ struct FieldMeaning {
   double multiplier = 1;  ///< the value of a suffix such as the K of "13.4K"
   int named_steps = 0;    ///< the 100 of "time per 100 iter", or 0
   Clarity clarity = Clarity::kDoubtful;
-  LossRank loss_rank = LossRank::kNone;
   bool has_plain_name = false;  ///< A speed has a name, and all of its words are known.
   bool is_average = false;      ///< The field may be a mean over all steps so far.
   bool may_be_clock = false;    ///< The name suggests a time since the start.
@@ -71,10 +61,6 @@ struct FieldMeaning {
 
 /// The words that make the number before them a number of steps, as a list for is_listed().
 inline constexpr std::string_view kStepNouns = "step steps it its itr iter* batch* update*";
-
-/// Returns whether `name` is that of a training loss, and not of a record, a limit or an
-/// evaluation.
-bool names_training_loss(std::string_view name);
 
 /// Removes a multiplier such as "k" from the start of `suffix`, and returns its value or 1.
 double take_multiplier(std::string_view& suffix);

@@ -61,4 +61,6 @@ std::vector<StatedReading> known_readings(const RecordSeries& series) {
   return readings;
 }
 
+bool counts_nan_steps(const FieldMeaning& field) { return field.key == "number_of_nan_iterations"; }
+
 }  // namespace stepcast

@@ -10,4 +10,8 @@ namespace stepcast {
 /// complete a field's unit, and do not select the field.
 std::vector<StatedReading> known_readings(const RecordSeries& series);
 
+/// Returns whether `field` counts the steps whose loss was not finite. Megatron-LM logs such a
+/// count in place of the loss.
+bool counts_nan_steps(const FieldMeaning& field);
+
 }  // namespace stepcast

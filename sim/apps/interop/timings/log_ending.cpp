@@ -5,10 +5,7 @@
 #include <charconv>
 #include <utility>
 
-#include "sim/apps/interop/timings/chinese_terms.h"
-#include "sim/apps/interop/timings/line_cursor.h"
 #include "sim/apps/interop/timings/log_text.h"
-#include "sim/apps/interop/timings/metric_name.h"
 #include "sim/base/csv/csv_numbers.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/text_encoding.h"
@@ -17,7 +14,6 @@ namespace stepcast {
 namespace {
 
 constexpr const char* kTracebackHeading = "Traceback (most recent call last)";
-constexpr int kStepsOfTrend = 3;  // This number is an assumption.
 
 bool has_any_phrase(std::string_view text, std::initializer_list<std::string_view> phrases) {
   return std::ranges::any_of(phrases, [&](std::string_view phrase) {
@@ -99,142 +95,7 @@ bool has_warning_tag(std::string_view text) {
   return false;
 }
 
-/// Returns what follows the arrow or the word "to" that starts `text`, if there is one.
-std::optional<std::string_view> text_after_arrow(std::string_view text) {
-  text.remove_prefix(std::min(text.find_first_not_of(" \t)"), text.size()));
-  const std::size_t shaft = text.find_first_not_of("-=");
-  if (shaft > 0 && char_at(text, shaft) == '>') return text.substr(shaft + 1);
-  if (take_prefix(text, "→") || take_prefix(text, "to ")) return text;
-  return std::nullopt;
-}
-
-bool starts_with_signed_number(std::string_view text) {
-  return is_ascii_digit(char_at(text, text.find_first_not_of(" \t(-.")));
-}
-
 }  // namespace
-
-bool is_nonfinite_number(std::string_view value) {
-  return !value.empty() && !is_ascii_digit(value[0]) &&
-         is_listed(lower_case(value), "nan -nan nan/nan inf -inf infinity -infinity");
-}
-
-void LogEnding::check_value(std::string_view name, std::string_view value, std::int64_t line) {
-  if (nonfinite_line_ || !is_nonfinite_number(value)) return;
-  if (names_training_loss(name))
-    nonfinite_line_ = line;
-  else if (!doubtful_line_ && names_training_loss(with_english_terms(name).value_or("")))
-    doubtful_line_ = line;
-}
-
-void LogEnding::check_losses(std::string_view text, std::int64_t line) {
-  if (nonfinite_line_) return;
-  const auto lower = [&](std::size_t at) { return at < text.size() ? text[at] | 0x20 : 0; };
-  // These flags describe the whole line, and are computed once, at its first NaN or infinity.
-  bool is_examined = false, is_setting = false, counts_nans = false, has_zero_loss = false,
-       has_rate = false;
-  bool is_english = false;
-  // After so many bytes, a search for a name stops at the previous value of the same kind, which
-  // keeps the time linear.
-  constexpr std::size_t kBytesOfWholeSearches = 8 << 10;
-  std::size_t searched_bytes = 0, limit_of_nan = 0, limit_of_inf = 0;
-  for (std::size_t at = 1; at + 2 < text.size(); ++at) {
-    const bool is_inf =
-        lower(at) == 'i' && lower(at + 1) == 'n' && lower(at + 2) == 'f' && lower(at + 3) != 'o';
-    const bool is_nan = lower(at) == 'n' && lower(at + 1) == 'a' && lower(at + 2) == 'n';
-    if (!(is_inf || is_nan) || is_ascii_letter(text[at - 1]) || text[at - 1] == '_') continue;
-    if (is_nan && !std::exchange(is_english, true))
-      if (const auto english = with_english_terms(text)) return check_losses(*english, line);
-    if (!std::exchange(is_examined, true)) {
-      // A progress bar before its first step, and the settings of a run, have placeholders.
-      if (has_any_phrase(text, {"<?, ?", "validation loss at"})) return;
-      is_setting = !has_trained_ && !has_any_phrase(lower_case(text), {"step", "iter", "epoch"});
-      counts_nans = count_after(text, "number of nan iterations", " ") > 0;
-      has_zero_loss = has_any_phrase(text, {"grad_norm"}) && number_after(text, "loss", "") == 0.0;
-      has_rate = has_any_phrase(text, {" rate, "});
-    }
-    if (is_setting && is_inf) continue;
-    std::string_view value = text.substr(at, 16);
-    value = value.substr(0, value.find_first_of(" \t,;|\"'()]}>.!"));
-    const std::string name = metric_name_in(text.substr(0, at));
-    // Megatron-LM only counts such losses, and Transformers logs them as 0.
-    const bool is_hidden = name == "of" ? counts_nans : name == "grad_norm" && has_zero_loss;
-    // Darknet's loss precedes its name, as in "3.1 avg loss, 0.001 rate, ".
-    const bool is_darknet = has_rate && text.substr(at + 3).starts_with(" avg");
-    if (is_hidden || is_darknet || (is_nonfinite_number(value) && names_training_loss(name))) {
-      nonfinite_line_ = line;
-      return;
-    }
-    if (is_setting || doubtful_line_) continue;
-    // An arrow, a symbol or Chinese text may follow the value without a space.
-    const std::string_view word(value.begin(), std::ranges::find_if_not(value, is_ascii_letter));
-    const auto next = text_after_arrow(text.substr(at + word.size()));
-    const auto lead_byte = static_cast<unsigned char>(char_at(value, word.size()));
-    const bool is_accent =
-        lead_byte == 0xc3 && !has_any_phrase(value.substr(word.size(), 2), {"×", "÷"});
-    const bool ends_word = next || (lead_byte >= 0x80 && !is_accent);
-    if (!is_nonfinite_number(ends_word ? word : value)) continue;
-    std::size_t& search_limit = is_inf ? limit_of_inf : limit_of_nan;
-    const std::string_view before = text.substr(search_limit, at - search_limit);
-    if (ends_within_phrase(before)) continue;
-    // A best loss starts as an infinity, as in "loss decreased (inf --> 3.1)".
-    if (is_inf && next && starts_with_signed_number(*next) && ends_with_improvement(before))
-      continue;
-    if (has_loss_without_value(before)) doubtful_line_ = line;
-    searched_bytes += before.size();
-    if (searched_bytes > kBytesOfWholeSearches) search_limit = at;
-  }
-  if (!is_examined || is_english || doubtful_line_) return;
-  // Too few Chinese terms are known to tell a loss from a best loss or a limit, which may be
-  // infinite. An infinity therefore only raises a doubt.
-  if (const auto english = with_english_terms(text)) {
-    check_losses(*english, line);
-    if (std::exchange(nonfinite_line_, std::nullopt)) doubtful_line_ = line;
-  }
-}
-
-void LogEnding::check_missing_loss(const LogRecord& record, const RecordPlace& place) {
-  const auto step =
-      place.counter ? std::pair(place.epoch, record.fields[*place.counter].value) : gap_.last_step;
-  const bool has_result = std::ranges::any_of(
-      record.fields, [](const LogField& field) { return field.meaning->is_of_evaluation; });
-  const Evaluation evaluation = has_result                                           ? kResult
-                                : record.mentions == StepInterval::Kind::kEvaluation ? kMention
-                                                                                     : kNoMention;
-  const bool is_other_work = evaluation > gap_.evaluation_in_steps;
-  const LossRank missing = record.missing_loss;
-  LossRank finite = LossRank::kNone;
-  for (const LogField& field : record.fields) finite = std::max(finite, field.meaning->loss_rank);
-  // After a loss of a higher rank, a scaled or clipped one may be only a term. It then ends no gap,
-  // and makes no later report look like an evaluation.
-  if (finite == LossRank::kScaled && gap_.rank > finite) {
-    finite = LossRank::kNone;
-    gap_.evaluation_in_steps = std::max(gap_.evaluation_in_steps, evaluation);
-  }
-  if (finite > LossRank::kNone) {
-    if (finite >= missing &&
-        (gap_.steps == 0 || (finite >= gap_.rank && (record.has_loss || !is_other_work))))
-      gap_ = {.last_step = step,
-              .longest_earlier = gap_.follows_loss ? std::max(gap_.longest_earlier, gap_.steps) : 0,
-              .rank = finite,
-              .follows_loss = true};
-    gap_.evaluation_in_steps = evaluation;
-  }
-  // A term such as "aux_loss" may always be null, beside a loss with a name that is not known.
-  if (missing <= finite || is_other_work || (missing == LossRank::kAuxiliary && !gap_.follows_loss))
-    return;
-  // An earlier step with a time shows a restart. One without may be the result of a checkpoint.
-  const bool has_speed = record.find(FieldRole::kSpeed) != nullptr;
-  const bool is_new = !place.counter           ? has_speed
-                      : step == gap_.last_step ? missing > gap_.rank
-                                               : step > gap_.last_step || has_speed ||
-                                                     record.find(FieldRole::kTimeStamp);
-  if (!is_new) return;
-  gap_.last_step = step;
-  gap_.evaluation_in_steps = evaluation;
-  gap_.rank = gap_.steps == 0 ? missing : std::max(gap_.rank, missing);
-  if (gap_.steps++ == 0) gap_.first_line = record.line;
-}
 
 LogEnding::Sign LogEnding::sign_in(std::string_view text, bool has_metrics) const {
   // Most lines lack even the first two characters of a phrase, which this table shows at once.
@@ -274,11 +135,10 @@ LogEnding::Sign LogEnding::sign_in(std::string_view text, bool has_metrics) cons
     return kExit;
   // Programs survive many errors that they log as warnings, or before their first step.
   const bool is_exception = reports_exception(text, has_metrics);
-  const bool diverges = has({"NaN loss"}) && !has({"NaN losses"});
-  if (!(is_exception || (has_trained_ && !has_metrics &&
-                         (diverges || has({"ERROR ", "ERROR:", "ERROR]", "FATAL", "CRITICAL",
-                                           ": error: ", ": *** [", "NCCL error", "SIGKILL",
-                                           "SIGTERM", "SIGSEGV", "SIGABRT"})))) ||
+  if (!(is_exception ||
+        (has_trained_ && !has_metrics &&
+         has({"ERROR ", "ERROR:", "ERROR]", "FATAL", "CRITICAL", ": error: ", ": *** [",
+              "NCCL error", "SIGKILL", "SIGTERM", "SIGSEGV", "SIGABRT"}))) ||
       has({"Warning", "WARNING", "wandb: "}) || has_warning_tag(text))
     return kNoSign;
   return is_exception && !has({"by peer", "Broken pipe", "EOFError", "exited", "by signal"})
@@ -364,31 +224,15 @@ void LogEnding::recover(std::int64_t line) {
 std::optional<Note> LogEnding::warning() const {
   LogEnding whole = *this;
   while (!whole.pending_.empty()) whole.examine_oldest_line();
-  const auto note = [](std::string_view code, const std::string& text, std::int64_t line) {
-    const std::string number = std::to_string(line);
-    return warning_note(code, line > 0 ? text + " (line " + number + ")" : text,
-                        {{"line", number}});
-  };
-  if (const std::int64_t line = whole.error_line(); line > 0) {
-    const std::string doubt =
-        whole.progress_.bytes > 0 ? ", since later steps may be delayed output" : "";
-    return whole.lines_[kOutOfMemory].first > 0
-               ? note(kLogEndsOutOfMemory, "the run ends out of GPU memory" + doubt, line)
-               : note(kLogEndsInError, "the run ends in an error" + doubt, line);
-  }
-  if (nonfinite_line_) return note(kLossNotFinite, "the loss is not finite", *nonfinite_line_);
-  const auto doubt = [&](const std::string& text, std::int64_t line, const std::string& excuse) {
-    Note result = note(kLossMissing, text, line);
-    result.text +=
-        "; if " + excuse + ", give `predict --measured` the step time instead of the log";
-    return result;
-  };
-  // A program may compute its loss only in some steps, and log null in between.
-  if (gap_.steps >= 2 * gap_.longest_earlier + kStepsOfTrend)
-    return doubt("the loss stays null or not finite", gap_.first_line,
-                 "that is only a placeholder");
-  if (!doubtful_line_) return std::nullopt;
-  return doubt("a value that may be the loss is not finite", *doubtful_line_, "it is not the loss");
+  if (whole.error_line() == 0) return std::nullopt;
+  const std::string line = std::to_string(whole.error_line());
+  const bool lacks_memory = whole.lines_[kOutOfMemory].first > 0;
+  return warning_note(
+      lacks_memory ? kLogEndsOutOfMemory : kLogEndsInError,
+      std::string("the run ends ") + (lacks_memory ? "out of GPU memory" : "in an error") +
+          (whole.progress_.bytes > 0 ? ", since later steps may be delayed output" : "") +
+          " (line " + line + ")",
+      {{"line", line}});
 }
 
 }  // namespace stepcast

@@ -7,7 +7,6 @@
 #include "sim/apps/interop/timings/chinese_terms.h"
 #include "sim/apps/interop/timings/line_cursor.h"
 #include "sim/apps/interop/timings/log_clocks.h"
-#include "sim/apps/interop/timings/metric_name.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/text_encoding.h"
 #include "sim/base/words.h"
@@ -138,10 +137,32 @@ bool may_count_losses(std::string_view text, const LogRecord& record) {
 
 bool is_unix_time(double value) { return value > 1e9 && value < 4e9; }
 
+/// Returns `label` from after its last word that is a value or looks like an access token. Reports
+/// quote the names of fields, so a name must not include such text.
+std::string_view without_identifiers(std::string_view label, bool begins_with_value) {
+  constexpr int kMaxDigits = 4, kMaxCapitals = 7;
+  std::size_t begin = 0;
+  int digits = 0, capitals = 0, small = 0;
+  for (std::size_t at = 0; at <= label.size(); ++at) {
+    const char c = char_at(label, at);
+    digits += is_ascii_digit(c) ? 1 : 0;
+    if (is_ascii_letter(c)) ++(c < 'a' ? capitals : small);
+    if (c != ' ' && at < label.size()) continue;
+    // The last word may be a name in capitals, such as "SAMPLES/SEC".
+    if (std::exchange(begins_with_value, false) ||
+        (capitals > kMaxCapitals && (c == ' ' || small > kMaxCapitals)) ||
+        (digits > kMaxDigits && capitals + small > 1))
+      begin = std::min(at + 1, label.size());
+    digits = capitals = small = 0;
+  }
+  return label.substr(begin);
+}
+
 /// Returns the name at the end of `text`, which is the text between two numbers.
 std::string_view label_in(std::string_view text) {
   constexpr std::size_t kMaxLabel = 64;
   static constexpr CharacterSet kBeforeValue(" \t:=\"'[(#~-+."), kBeforeName("|,;:={}[\"'\t<>");
+  if (text.ends_with('-')) text.remove_suffix(1);
   // The type in "loss: np.float32(3.1)" is no name.
   if (text.ends_with('(') || text.ends_with("(["))
     if (const std::size_t type = text.find_last_of(" :=") + 1; is_listed(
@@ -158,8 +179,10 @@ std::string_view label_in(std::string_view text) {
     if (kBeforeName.has(c) || c == ']' || static_cast<unsigned char>(c) >= 0x80) break;
     if (c == ' ' && begin > 1 && (text[begin - 2] == ' ' || text[begin - 2] == '-')) break;
   }
+  // The first word of "mode=fast loss" is the value of another key.
+  const bool follows_key = char_at(text, begin - 1) == '=' && is_ascii_letter(char_at(text, begin));
   while (begin < text.size() && !is_ascii_letter(text[begin]) && text[begin] != '_') ++begin;
-  return text.substr(begin, kMaxLabel);
+  return without_identifiers(text.substr(begin, kMaxLabel), follows_key);
 }
 
 /// Returns the interruption of training that `word` mentions, or kTraining.
@@ -237,17 +260,53 @@ std::size_t integer_digits_at(std::string_view text, std::size_t at) {
   return char_at(text, at + digits) == '.' && digits_at(text, at + digits + 1) > 0 ? 0 : digits;
 }
 
-/// Returns the start of `word` in lower case if it stands for a missing number, or else "". A
-/// program may print the next name right after "nan".
-std::string missing_value_in(std::string_view word) {
-  static constexpr CharacterSet kInitials("inIN");
-  if (word.size() < 3 || !kInitials.has(word[0])) return "";
-  std::string lower = lower_case(word);
-  if (lower == "null" || lower == "none" || lower == "inf" || lower == "infinity") return lower;
-  return lower.starts_with("nan") ? "nan" : "";
+/// Returns whether a word such as "nan" is part of a name or a path. It stands between `before`,
+/// which ends with `label`, and `after`.
+bool is_part_of_name(std::string_view before, std::string_view label, std::string_view after) {
+  static constexpr CharacterSet kJoints("-./");
+  const auto joins = [](char joint, char other) {
+    return joint == '_' || (kJoints.has(joint) && is_ascii_letter(other));
+  };
+  if (joins(char_at(before, before.size() - 1), char_at(before, before.size() - 2)) ||
+      (joins(char_at(after, 0), char_at(after, 1)) && !after.starts_with("/nan")))
+    return true;
+  // It begins or continues a name in "| nan steps: 0" and "number of nan steps: 0".
+  if (after.starts_with(' ') && is_ascii_letter(char_at(after, 1)))
+    return label.empty() ? !before.ends_with(", ") && !before.ends_with(": ")
+                         : label.ends_with(" of");
+  // It ends one in "has NaN: False" and {"inf": 0}. The label of a bar ends with a colon, too.
+  return digits_at(after) > 0 || is_listed(after.substr(0, 2), "=* \": ':") ||
+         (after.starts_with(':') && after.size() > 2 && !before.ends_with('=') &&
+          !before.ends_with(": "));
+}
+
+/// Returns whether the text `after` a word continues or ends a sentence, and not a list of fields
+/// such as " lr 0.1".
+bool is_rest_of_sentence(std::string_view after) {
+  if (after.starts_with(". ") || after.starts_with("! ")) return true;
+  take_prefix(after, ",");
+  after = after.substr(0, 64);
+  const std::size_t value = after.find_first_of(":=0123456789");
+  return after.starts_with(' ') && is_ascii_letter(char_at(after, 1)) &&
+         (value == std::string_view::npos || std::ranges::count(after.substr(0, value), ' ') > 3);
 }
 
 }  // namespace
+
+LogField::Kind kind_of_value(std::string_view word) {
+  static constexpr CharacterSet kInitials("inIN");
+  if (!take_prefix(word, "-")) take_prefix(word, "+");
+  if (word.size() < 3 || word.size() > 8 || !kInitials.has(word[0])) return LogField::kNumber;
+  const std::string lower = lower_case(word);
+  if (lower == "nan" || lower == "inf" || lower == "infinity") return LogField::kNotFinite;
+  return lower == "null" ? LogField::kNull : LogField::kNumber;
+}
+
+bool LogRecord::has_finite_loss() const {
+  return has_loss && std::ranges::any_of(fields, [](const LogField& field) {
+           return field.meaning->role == FieldRole::kLoss && field.kind == LogField::kNumber;
+         });
+}
 
 const LogField* LogRecord::find(FieldRole role) const {
   for (const LogField& field : fields)
@@ -261,8 +320,8 @@ void LogRecord::add(const LogField& field) {
   if (field.meaning->is_of_evaluation)
     mentions = std::max(mentions, StepInterval::Kind::kEvaluation);
   has_loss |= role == FieldRole::kLoss && mentions != StepInterval::Kind::kEvaluation;
-  if (fields.size() < (role <= FieldRole::kLoss ? kMaxOtherFields : kMaxFields))
-    fields.push_back(field);
+  (fields.size() < (role <= FieldRole::kLoss ? kMaxOtherFields : kMaxFields) ? fields : surplus)
+      .push_back(field);
 }
 
 const FieldMeaning& FieldScanner::meaning(std::string_view label, std::string_view suffix) {
@@ -556,54 +615,49 @@ std::size_t FieldScanner::scan_number(std::string_view& text, std::size_t at, Lo
   return 0;
 }
 
-/// Removes `text`, the rest of `line`, up to the end of `word` if that is a value such as "nan",
-/// which would otherwise pass its name on to the next number. The name must be that of a loss or an
-/// evaluation, or directly follow another such value, because these words also occur within names,
-/// as in "number of nan iterations".
-bool FieldScanner::take_missing_value(std::string_view line, std::string_view& text,
-                                      std::string_view word, bool follows_missing,
+/// Adds `word`, a part of `text`, as a field if it is a value such as "nan", and then removes it
+/// and its name from `text`. Python's None is removed too, but is no field: no NaN is printed that
+/// way.
+bool FieldScanner::take_missing_value(std::string_view& text, std::string_view word,
                                       LogRecord& record) {
-  const auto at = static_cast<std::size_t>(word.data() - text.data());
-  const std::string value = missing_value_in(word);
-  if (value.empty() || char_at(text, at + word.size()) == '_' || char_at(text, at - 1) == '_')
-    return false;
   constexpr std::size_t kMaxLookBack = 256;
-  std::string_view before = text.substr(0, at);
-  before = before.substr(0, before.find_last_not_of(" |") + 1);
-  const std::string_view label =
-      label_in(before.substr(before.size() - std::min(before.size(), kMaxLookBack)));
-  const FieldMeaning& named = meaning(label);
-  // The label lacks the name in "loss: mean null", and has another field in "clip off ppl nan".
-  // The last word alone does not prove that a name is plain.
-  LossRank rank = named.loss_rank;
-  if (rank == LossRank::kNone || rank == LossRank::kScaled)
-    rank = std::clamp(meaning(metric_name_in({line.data(), word.data()})).loss_rank,
-                      named.loss_rank, LossRank::kNamed);
-  const bool names_loss = rank > LossRank::kNone || named.role == FieldRole::kLoss ||
-                          is_listed(named.key, "*loss *ppl *perplexity");
-  const bool is_next = follows_missing && !label.empty() && label.data() <= text.data() + 1;
-  // The "inf" of "val inf time" stands for inference.
-  if (!names_loss &&
-      !(word.size() == value.size() && (is_next || (named.is_of_evaluation && value != "inf"))))
+  const auto at = static_cast<std::size_t>(word.data() - text.data());
+  // A program may print the next name without a space, as in "loss: nanlr: 0.1".
+  if (word.starts_with("nan") && char_at(text, at + word.size()) == ':' &&
+      text.substr(0, at).ends_with(": "))
+    word = word.substr(0, 3);
+  const LogField::Kind kind = kind_of_value(word);
+  if (kind == LogField::kNumber && word != "None" && word != "none") return false;
+  std::string_view before = text.substr(0, at), after = text.substr(at + word.size());
+  while (before.ends_with("   ")) before.remove_suffix(1);
+  before.remove_prefix(before.size() - std::min(before.size(), kMaxLookBack));
+  const std::string_view label = label_in(before);
+  // Some loggers abbreviate the level INFO in this way.
+  if ((word == "INF" && label.empty()) || is_part_of_name(before, label, after)) return false;
+  const bool is_assigned =
+      before.find_first_of(":=", before.size() - std::min<std::size_t>(before.size(), 3)) !=
+      std::string_view::npos;
+  if (is_rest_of_sentence(after) &&
+      !(is_assigned && (after[0] == '.' || has_counter_field(record)))) {
+    if (kind == LogField::kNotFinite && !label.empty())
+      record.surplus.push_back(missing_field(meaning(label), LogField::kInSentence));
     return false;
-  // Serializers of JSON write NaN as null, but Python never prints it as None.
-  if (value != "none") record.missing_loss = std::max(record.missing_loss, rank);
-  text.remove_prefix(at + value.size());
+  }
+  text = after;
+  if (kind != LogField::kNumber)
+    record.add(missing_field(take_suffix(label, meaning(label), NAN, text), kind));
   return true;
 }
 
 void FieldScanner::scan(std::string_view text, LogRecord& record) {
   const std::optional<std::string> english = with_english_terms(text);
   if (english) text = *english;
-  const std::string_view line = text;
-  bool follows_missing = false;
   for (std::size_t at = 0; at < text.size();) {
     if (is_ascii_letter(text[at])) {
       const std::size_t begin = at;
       while (is_ascii_letter(char_at(text, at))) ++at;
       const std::string_view word = text.substr(begin, at - begin);
-      if (take_missing_value(line, text, word, follows_missing, record)) {
-        follows_missing = true;
+      if (take_missing_value(text, word, record)) {
         at = 0;
         continue;
       }
@@ -619,7 +673,6 @@ void FieldScanner::scan(std::string_view text, LogRecord& record) {
         at += integer_digits_at(text, at);
     } else if (is_ascii_digit(text[at])) {
       at = scan_number(text, at, record);
-      follows_missing = false;
     } else {
       ++at;
     }

@@ -6,6 +6,7 @@
 #pragma once
 
 #include <array>
+#include <cmath>
 #include <optional>
 #include <unordered_map>
 #include <vector>
@@ -20,6 +21,10 @@ namespace stepcast {
 using UncertainDate = std::array<std::uint8_t, 3>;
 
 struct LogField {
+  /// What the log has printed. `value` is NaN unless that is a number. kInSentence is a NaN or an
+  /// infinity among words, as in "found inf in the gradients", which need not be a value.
+  enum Kind : std::uint8_t { kNumber, kNotFinite, kNull, kInSentence };
+
   const FieldMeaning* meaning = nullptr;  ///< owned by the FieldScanner
   double value = 0;
   double resolution = 0;  ///< the value of the last printed digit
@@ -27,15 +32,31 @@ struct LogField {
   double utc_offset = 0;  ///< the seconds that were subtracted from a time stamp for its time zone
   bool may_be_minutes = false;  ///< A time stamp such as "14:10" may be a time of day.
   UncertainDate date = {};      ///< the date of a time stamp whose `value` is only the time of day
+  Kind kind = kNumber;
 };
+
+inline LogField missing_field(const FieldMeaning& meaning, LogField::Kind kind) {
+  return {.meaning = &meaning, .value = NAN, .resolution = INFINITY, .kind = kind};
+}
+
+/// Returns kNotFinite if `word` spells a NaN or an infinity, kNull for "null", and else kNumber.
+LogField::Kind kind_of_value(std::string_view word);
+
+inline std::uint64_t name_hash(std::string_view name) {
+  return std::hash<std::string_view>()(name);
+}
+inline std::uint64_t mixed_key(std::uint64_t key, std::uint64_t part) {
+  return key * 1'000'003 + part;
+}
 
 /// The fields of one report, and what the words around them say.
 struct LogRecord {
   std::vector<LogField> fields = {};
+  /// The fields that count only for the run's health: those in sentences, and the further ones of
+  /// a very long record.
+  std::vector<LogField> surplus = {};
   /// The interruption of training that a word mentions; kTraining: none.
   StepInterval::Kind mentions = StepInterval::Kind::kTraining;
-  /// The highest rank of a loss whose value is null, NaN or infinite.
-  LossRank missing_loss = LossRank::kNone;
   bool has_loss = false;       ///< A training loss precedes any mention of evaluation.
   bool is_bar = false;         ///< The record begins with tqdm's counter, elapsed time and speed.
   std::string_view text = {};  ///< the line, or empty in a binary file
@@ -43,6 +64,7 @@ struct LogRecord {
   std::string run = {};  ///< the name_key() of the run that a row of a table names, or empty
 
   bool is_evaluation() const { return mentions == StepInterval::Kind::kEvaluation && !has_loss; }
+  bool has_finite_loss() const;
   const LogField* find(FieldRole role) const;
   void add(const LogField& field);
 };
@@ -64,8 +86,7 @@ class FieldScanner {
 
  private:
   std::size_t scan_number(std::string_view& text, std::size_t at, LogRecord& record);
-  bool take_missing_value(std::string_view line, std::string_view& text, std::string_view word,
-                          bool follows_missing, LogRecord& record);
+  bool take_missing_value(std::string_view& text, std::string_view word, LogRecord& record);
   std::string take_inner_count(std::string_view label, bool is_bracketed, std::string_view& text,
                                LogRecord& record);
   bool continues_name(std::string_view label, std::string_view text);

@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "sim/apps/interop/timings/chinese_terms.h"
-#include "sim/apps/interop/timings/log_text.h"
+#include "sim/apps/interop/timings/line_cursor.h"
 #include "sim/base/plain_text.h"
 
 namespace stepcast {
@@ -50,13 +50,6 @@ void LogTable::offer_header(std::string_view line) {
   if (std::ranges::any_of(line, is_ascii_letter) || with_english_terms(line)) offered_ = line;
 }
 
-void LogTable::check_losses(LogEnding& ending, std::int64_t line) const {
-  for (std::size_t i = 0; i < cells_.size(); ++i)
-    ending.check_value(header_.metric && i == header_.value ? cells_[*header_.metric]
-                                                            : std::string_view(header_.names[i]),
-                       cells_[i], line);
-}
-
 bool LogTable::read_row(std::string_view line, FieldScanner& scanner, LogRecord& record) {
   if (!header_.names.empty() && read_cells(header_, line, scanner, record)) return true;
   if (offered_.empty() || std::ranges::none_of(line, is_ascii_digit)) return false;
@@ -86,7 +79,7 @@ bool LogTable::read_cells(const Header& header, std::string_view line, FieldScan
   split_row(line, header.separator, cells_);
   if (cells_.size() != header.names.size()) return false;
   const auto is_number = [](std::string_view cell) {
-    return starts_with_number(cell) || is_nonfinite_number(cell);
+    return starts_with_number(cell) || kind_of_value(cell) != LogField::kNumber;
   };
   // Spaces also separate the words of a sentence, so most cells of such a row must be numbers.
   if (header.separator[0] == ' ' &&
@@ -95,8 +88,12 @@ bool LogTable::read_cells(const Header& header, std::string_view line, FieldScan
   if (!line.ends_with(' ')) cells_.back() = {};
   LogRecord row{.text = record.text, .line = record.line};
   const auto add_cell = [&](std::string_view name, std::string_view cell) {
-    const std::optional<LogField> field = scanner.take_field(
+    if (const LogField::Kind kind = kind_of_value(cell); kind != LogField::kNumber)
+      return row.add(missing_field(scanner.meaning(name), kind));
+    const bool is_negative = take_prefix(cell, "-");
+    std::optional<LogField> field = scanner.take_field(
         name, cell, header.separator == ";" ? NumberPlace::kSemicolonCell : NumberPlace::kCell);
+    if (field && is_negative) field->value = -field->value;
     if (field && (cell.empty() || field->meaning->role == FieldRole::kTimeStamp)) row.add(*field);
   };
   bool is_evaluation = false;
@@ -105,7 +102,7 @@ bool LogTable::read_cells(const Header& header, std::string_view line, FieldScan
     // Weights & Biases adds the extremes of each exported column.
     if (name.ends_with("__MIN") || name.ends_with("__MAX") || (header.metric && i == header.value))
       continue;
-    if (starts_with_number(cells_[i]))
+    if (is_number(cells_[i]) || cells_[i].starts_with('-'))
       add_cell(name, cells_[i]);
     else
       is_evaluation |= is_listed(name_key(cells_[i]), "val valid validation eval evaluation test");

@@ -2,7 +2,6 @@
 // Other output may precede the table and interrupt it.
 #pragma once
 
-#include "sim/apps/interop/timings/log_ending.h"
 #include "sim/apps/interop/timings/log_fields.h"
 
 namespace stepcast {
@@ -16,8 +15,6 @@ class LogTable {
   /// Returns whether each row has one metric, named by a cell, as in MLflow's exports. That metric
   /// is the record's last field.
   bool has_metric_column() const { return header_.metric && header_.value; }
-  /// Lets `ending` check each cell of the row that was just read from `line`.
-  void check_losses(LogEnding& ending, std::int64_t line) const;
 
  private:
   struct Header {

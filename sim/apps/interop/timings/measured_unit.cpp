@@ -304,6 +304,9 @@ StatedReading stated_reading(const std::string& text) {
       {"microbatches", Counts::kMicrobatches},
       {"samples", Counts::kSamples},
       {"tokens", Counts::kTokens}};
+  if (text == "partial") return {.text = text, .is_partial = true};
+  if (text.starts_with("loss=") && !name_key(text.substr(5)).empty())
+    return {.text = text, .loss = name_key(text.substr(5))};
   const std::size_t equals = text.rfind('=');
   const bool has_field = equals != std::string::npos;
   const std::string unit = has_field ? text.substr(equals + 1) : text;

@@ -95,7 +95,7 @@ void keep_physical_readings(std::vector<PossibleReading>& readings, const TimedJ
 /// Throws Error(kInput) with `problem`, followed by each reading and the option that selects it.
 [[noreturn]] void ask_for_reading(Problem problem, std::span<const PossibleReading> readings);
 
-/// A value of --measured-as: UNIT, FIELD or FIELD=UNIT.
+/// A value of --measured-as: UNIT, FIELD, FIELD=UNIT, loss=FIELD or "partial".
 struct StatedReading {
   enum class Counts : std::uint8_t { kUnstated, kSteps, kMicrobatches, kSamples, kTokens };
 
@@ -105,6 +105,8 @@ struct StatedReading {
   Counts counts = Counts::kUnstated;  ///< what the log's counter counts
   /// The numbers in "5steps/line", "500steps/epoch" and "4microbatches/step"; 0: unstated.
   double steps_per_line = 0, steps_per_epoch = 0, microbatches = 0;
+  std::string loss = {};    ///< the name_key() of the field whose values show the run's health
+  bool is_partial = false;  ///< The log is not meant to reach its total of steps.
 };
 
 /// Throws Error(kUsage) if the text after "=" is no unit.

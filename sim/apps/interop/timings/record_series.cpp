@@ -5,7 +5,6 @@
 
 #include "sim/apps/interop/timings/log_clocks.h"
 #include "sim/apps/interop/timings/series_rows.h"
-#include "sim/base/text_encoding.h"
 
 namespace stepcast {
 namespace {
@@ -13,20 +12,6 @@ namespace {
 using Kind = StepInterval::Kind;
 
 std::pair<double, double> place_of_row(const SeriesRow& row) { return {row.epoch, row.count}; }
-
-/// Returns `line` as valid UTF-8 without control characters and runs of spaces, and shortened.
-std::string example_text(std::string_view line) {
-  constexpr std::size_t kMaxBytes = 1000;
-  std::string text;
-  for (const char c : line.substr(0, 4 * kMaxBytes)) {
-    const bool is_blank = static_cast<unsigned char>(c) <= ' ' || c == 0x7f;
-    if (!is_blank || (!text.empty() && text.back() != ' ')) text += is_blank ? ' ' : c;
-  }
-  if (text.ends_with(' ')) text.pop_back();
-  const std::size_t end =
-      first_invalid_utf8(std::string_view(text).substr(0, kMaxBytes)).value_or(kMaxBytes);
-  return end < text.size() ? text.substr(0, end) + "..." : text;
-}
 
 }  // namespace
 
@@ -117,12 +102,12 @@ void SeriesBuilder::add(const LogRecord& record, const RecordPlace& place) {
   series_.is_bar = record.is_bar;
   series_.shows_training |= record.has_loss;
   const double total = place.counter ? record.fields[*place.counter].total : 0;
-  const auto take_example = [&] {
-    series_.example = example_text(record.text);
+  const auto take_example = [&](const SeriesRow& example) {
+    series_.example = example;
     series_.example_line = record.line;
   };
   // The example follows the slow first step, which a bar's speed shows for longer.
-  if (series_.rows.size() - run_begin_ < (record.is_bar ? 30U : 3U)) take_example();
+  if (series_.rows.size() - run_begin_ < (record.is_bar ? 30U : 3U)) take_example(row);
   if (series_.rows.empty() || std::exchange(series_.is_of_earlier_run, false)) {
     row.begins_run = true;
     series_.earlier_run = {};
@@ -131,7 +116,7 @@ void SeriesBuilder::add(const LogRecord& record, const RecordPlace& place) {
     const auto before = place_of_row(last);
     add_earlier(std::move(row), total != series_.total);
     if (place_of_row(series_.rows.back()) == before) return;
-    take_example();
+    take_example(series_.rows.back());
   } else {
     // A log may have one report per epoch, but a bar is also redrawn after other output.
     const bool may_repeat = series_.is_bar ? row.count == series_.total : series_.total > 0;

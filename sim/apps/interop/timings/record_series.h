@@ -65,7 +65,7 @@ struct RecordSeries {
   bool is_of_earlier_run = false;  ///< The program has started again since the last record.
   std::string run = {};            ///< the LogRecord::run of its records
   std::int64_t first_line = 0;     ///< the line of the first record; 0 in a binary file
-  std::string example = {};
+  SeriesRow example = {};          ///< a record that reports quote
   std::int64_t example_line = 0;
   /// The number of dropped records that repeat a step with another time, and the line of the last.
   double differing_copies = 0;

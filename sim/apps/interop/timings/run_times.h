@@ -26,15 +26,32 @@ struct StepInterval {
   bool operator==(const StepInterval&) const = default;
 };
 
+/// A second way to understand a measurement. A check must give the same result for both.
+struct OtherReading {
+  std::string doubt = {};  ///< the warning that describes both readings
+  /// The values of --measured-as that select the first reading and this one; empty if none does.
+  std::string first_option = {}, option = {};
+  Seconds step_time{0};  ///< 0 if only the memory differs
+  std::vector<StepInterval> intervals = {};
+  Bytes peak_memory{0};  ///< 0 if only the time differs
+};
+
 struct RunTimes {
   /// The intervals in the order of the log. Their number is bounded: in a long log, neighbors are
   /// merged so that the total time is preserved. Empty for a single figure.
   std::vector<StepInterval> intervals = {};
   /// How the input was understood, such as `"ms/step" as milliseconds per step`.
   std::string reading = {};
-  std::string example = {};       ///< a shortened line that was read, or empty
+  std::string example = {};       ///< the fields that were read from one line, or empty
   std::int64_t example_line = 0;  ///< its 1-based number
   std::int64_t total_steps = 0;   ///< the planned length of the run; 0: not logged
+  /// How the log falls short of its total, as in "stops at step 200 of 500", or empty.
+  std::string early_end = {};
+  bool shows_end = false;   ///< The log reaches a total that it states.
+  bool is_partial = false;  ///< The user has said that the log need not reach its total.
+  /// Whether the timed lines have no step counter, and the user has not said how to read them.
+  bool lacks_counter = false;
+  std::vector<OtherReading> other_readings = {};
   /// The date of the last report, in seconds since 1970 in the log's own time zone.
   std::optional<double> last_date = {};
   /// The mean time per step that the program says it waited for data, if it logs that.

@@ -7,30 +7,30 @@
 #include "sim/base/numerics/statistics.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
-#include "sim/base/text_encoding.h"
 
 namespace stepcast {
 namespace {
 
 using Measure = MeasuredUnit::Measure;
 
-/// Returns at most 80 bytes of a series' example line: whole words that include `witness`.
-std::string example_around(const RecordSeries& series, const Witness& witness) {
-  constexpr std::size_t kWidth = 80, kDots = 4, kValueWidth = 20;
-  const std::string& line = series.example;
-  if (line.size() <= kWidth) return line;
-  const std::string name = series.is_bar ? "<" : witness.meaning.name;
-  const std::size_t at = line.find(name), room = kWidth - 2 * kDots;
-  const std::size_t last = at == std::string::npos
-                               ? room
-                               : std::clamp(at + name.size() + kValueWidth, room, line.size());
-  const std::size_t begin = last == room ? 0 : line.find(' ', last - room - 1) + 1;
-  const std::size_t end = last == line.size() ? last : line.rfind(' ', last);
-  if (end > begin && end - begin <= room)
-    return (begin > 0 ? "... " : "") + line.substr(begin, end - begin) +
-           (end < line.size() ? " ..." : "");
-  // A row of a CSV file has no spaces.
-  return line.substr(0, first_invalid_utf8(line.substr(0, room)).value_or(room)) + " ...";
+/// Quotes the counter of a series' example and the fields that `witness` is read from. The line
+/// itself is not kept, since its other text may be confidential.
+std::string quoted_example(const RecordSeries& series, const Witness& witness) {
+  const std::vector<std::string> phases = split_at(witness.meaning.name, "+");
+  std::string text;
+  for (std::size_t c = 0; c < series.columns.size() && series.example_line > 0; ++c) {
+    const FieldMeaning& meaning = series.columns[c].meaning;
+    const double value = series.example.value(c);
+    const bool is_read =
+        c == series.counter || c == witness.column ||
+        std::ranges::count(phases, meaning.name) > 0 ||
+        std::ranges::count(witness.readings, meaning.key, &PossibleReading::field) > 0;
+    if (!is_read || std::isnan(value) || meaning.role == FieldRole::kTimeStamp) continue;
+    text += (text.empty() ? "" : ", ") +
+            (meaning.name.empty() ? "counter" : quoted_field(meaning.name)) + " = " +
+            number_text(value, 9);
+  }
+  return text;
 }
 
 /// Reads the step times of one series.
@@ -61,7 +61,7 @@ class SeriesReader {
     if (!witness || !is_usable(*witness)) return {};
     result_.is_of_training =
         witness->is_selected || hints_.has_step_timer || times_training(witness->meaning);
-    result_.times.example = example_around(series_, *witness);
+    result_.times.example = quoted_example(series_, *witness);
     result_.times.example_line = series_.example_line;
     if (const PossibleReading* reading =
             seconds_elsewhere > 0 ? witness->reading_near(seconds_elsewhere, 1.25) : nullptr)
@@ -73,6 +73,11 @@ class SeriesReader {
     const MeasuredUnit& unit = witness->readings.front().unit;
     result_.statistics = timeline.statistics(timeline.step_times(witness->column, unit));
     describe(timeline, *witness, clock_among(witnesses), counts_per_step);
+    if (!witness->is_selected) result_.option = witness->option();
+    result_.times.lacks_counter = !series_.counter && !witness->is_selected &&
+                                  std::ranges::none_of(stated_, [](const StatedReading& reading) {
+                                    return reading.steps_per_line + reading.steps_per_epoch > 0;
+                                  });
     using Counts = StatedReading::Counts;
     const Counts clocked = witness->is_clock() ? counter.counts : Counts::kSteps;
     if (unit.counts_samples() || clocked == Counts::kSamples)
@@ -81,13 +86,13 @@ class SeriesReader {
       result_.times.throughput = RunTimes::Throughput::kTokens;
     add_batch(timeline, witnesses, *witness);
     add_warnings(timeline, *witness);
-    if (clock_among(witnesses) == nullptr) warn_of_omitted_phases(witness->meaning);
+    if (clock_among(witnesses) == nullptr) warn_of_omitted_phases(timeline, *witness);
     return std::move(result_);
   }
 
  private:
-  void warn(std::string_view code, std::string text) {
-    result_.warnings.push_back(warning_note(code, std::move(text)));
+  void warn(std::string_view code, std::string text, MessageFields fields = {}) {
+    result_.warnings.push_back(warning_note(code, std::move(text), std::move(fields)));
   }
 
   bool is_usable(const Witness& witness) const {
@@ -155,6 +160,7 @@ class SeriesReader {
                        : ends_run                               ? series_.total
                                                                 : 0;
     times.total_steps = end > 0 ? std::llround(end / counts_per_step) : hints_.total_steps;
+    if (series_.counter) describe_end(timeline.steps_per_report(), counts_per_step, end == 0);
     if (clock != nullptr)
       if (const double date = last.value(clock->column) * clock->readings.front().unit.scale;
           date > 1e9 && date < 1e10)
@@ -173,6 +179,26 @@ class SeriesReader {
       if (wait.scale > 0 && !timeline.is_cumulative(*data) && seconds < result_.statistics->mean)
         times.data_wait = Seconds(seconds);
     }
+  }
+
+  /// Compares the last report with the run's total or, if `may_end_epoch`, with that of its epoch.
+  void describe_end(double steps_per_report, double counts_per_step, bool may_end_epoch) {
+    RunTimes& times = result_.times;
+    const SeriesRow& last = series_.rows.back();
+    const bool is_of_epoch = may_end_epoch && series_.total > 0;
+    const double step = (is_of_epoch ? last.count : last.position) / counts_per_step;
+    double total =
+        is_of_epoch ? series_.total / counts_per_step : static_cast<double>(times.total_steps);
+    // A rising "total steps" is another counter.
+    if (const auto c = series_.column_of(FieldRole::kTotalSteps);
+        c && last.value(*c) > series_.rows.front().value(*c))
+      return;
+    if (total == 0 && last.position == last.count) total = hints_.logged_total;
+    // A counter that starts at 0 ends one report before its total.
+    if (total - step > std::ceil(steps_per_report))
+      times.early_end = "stops at step " + with_thousands(step) + " of " + with_thousands(total) +
+                        (is_of_epoch && last.position > last.count ? " in its last epoch" : "");
+    times.shows_end = total > 0 && !is_of_epoch && times.early_end.empty();
   }
 
   /// Finds the batch by a counter of samples or tokens, or else by a rate and an independent time.
@@ -236,17 +262,23 @@ class SeriesReader {
   }
 
   /// Warns of each time that a sum of phases, such as "fwd+bwd", does not include.
-  void warn_of_omitted_phases(const FieldMeaning& sum) {
+  void warn_of_omitted_phases(const SeriesTimeline& timeline, const Witness& witness) {
+    const FieldMeaning& sum = witness.meaning;
     const std::vector<std::string> phases = split_at(sum.name, "+");
     if (phases.size() < 2) return;
-    for (const SeriesColumn& column : series_.columns)
-      if (const FieldMeaning& other = column.meaning;
+    const auto median_time = [&](std::size_t c) {
+      return timeline.median_value(c) *
+             filled_unit(series_.columns[c].meaning.unit, witness.readings.front().unit).scale;
+    };
+    for (std::size_t c = 0; c < series_.columns.size(); ++c)
+      if (const FieldMeaning& other = series_.columns[c].meaning;
           other.unit.measure == Measure::kTime && other.key != sum.key && !other.is_of_evaluation &&
           (other.role == FieldRole::kOther || other.role == FieldRole::kSpeed) &&
           std::ranges::count(phases, other.name) == 0)
         warn("timers_differ",
              quoted_field(sum.name) + " omits " + quoted_field(other.name) +
-                 "; if that time adds to the step, give the total, as in --measured 1.25s");
+                 "; if that time adds to the step, give the total, as in --measured 1.25s",
+             {{kOtherFactor, number_text(1 + median_time(c) / median_time(witness.column))}});
   }
 
   void add_warnings(const SeriesTimeline& timeline, const Witness& witness) {
@@ -256,8 +288,10 @@ class SeriesReader {
     if (timeline.is_excerpt())
       warn("few_reports", "the log has so few reports that the step time may include the warm-up");
     if (witness.rounding > 0.1)
-      warn("coarse_step_time", field + " has so few digits that it may be off by " +
-                                   number_text(100 * witness.rounding, 2) + " %");
+      warn("coarse_step_time",
+           field + " has so few digits that it may be off by " +
+               number_text(100 * witness.rounding, 2) + " %",
+           {{kOtherFactor, number_text(1 + witness.rounding)}});
     if (meaning.unit.measure >= Measure::kFlopRate)
       warn("flop_convention", field +
                                   " is converted with stepcast's count of FLOPs, and the program "
@@ -281,7 +315,8 @@ class SeriesReader {
       warn("counter_may_count_reports",
            "\"_step\" counts the calls of wandb.log() unless the program sets it; confirm that it "
            "counts "
-           "optimizer steps with --measured-as steps, or export the program's own counter");
+           "optimizer steps with --measured-as steps, or export the program's own counter",
+           {{kFirstReading, "steps"}, {kOtherReading, "2microbatches/step"}});
     if (!result_.is_of_training)
       warn("may_not_be_training",
            "nothing in the log confirms that " + (series_.is_bar ? counter_name(series_) : field) +

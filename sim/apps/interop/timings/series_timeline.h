@@ -27,6 +27,7 @@ struct LogHints {
   bool has_run_mean = false;
   /// The optimizer steps between two lines that have no counter; 0: unknown.
   double steps_per_line = 0;
+  double logged_total = 0;  ///< LoggedTimes::total_steps
 };
 
 /// A value for each row of a series; NaN: none.

@@ -55,6 +55,7 @@ std::vector<SeriesCandidate> series_candidates(const LoggedTimes& log, const Tim
       if (!series.shows_training || std::ranges::any_of(log.series, is_timed)) continue;
       own = {};
     }
+    own.logged_total = log.total_steps;
     const LineSpacing spacing = line_spacing(series, log, job, stated);
     if (spacing.warning) {
       // An inferred spacing is the last resort.

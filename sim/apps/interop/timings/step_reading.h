@@ -12,6 +12,8 @@ struct StepReading {
   std::optional<StepStatistics> statistics = {};  ///< in seconds; unset: the log has no step time
   RunTimes times = {};
   std::vector<Note> warnings = {};
+  /// The value of --measured-as that names the field that was read; empty if the user has named it.
+  std::string option = {};
 };
 
 /// Returns the step times of the log `file`. Throws Error(kInput) with the code

@@ -15,8 +15,6 @@ using Kind = StepInterval::Kind;
 
 constexpr std::size_t kMaxSeries = 48, kMaxPeaks = 32;
 
-std::uint64_t mixed_key(std::uint64_t key, std::uint64_t part) { return key * 1'000'003 + part; }
-
 bool is_count_field(const LogField& field) {
   return field.value >= 0 && field.value == std::floor(field.value);
 }
@@ -139,6 +137,11 @@ bool LoggedTimes::has_field(std::string_view key) const {
          });
 }
 
+std::optional<Note> LoggedTimes::warning(std::span<const StatedReading> stated) const {
+  const std::optional<Note> error = ending.warning();
+  return error ? error : health_warning(health, stated);
+}
+
 void TimesRecorder::preview(ByteStream& text) {
   TimesRecorder trial;
   for_each_log_line(text.peek(kPieceOfStream), [&](const PlainLine& line) { trial.add(line); });
@@ -197,24 +200,28 @@ void TimesRecorder::reset_scanned(std::string_view text) {
 }
 
 void TimesRecorder::add_text(std::string_view text, bool is_nested_bar) {
-  times_.ending.check_losses(text, line_);
   while (const std::optional<BarDrawing> bar = parse_bar(text)) {
     reset_scanned(text.substr(0, text.size() - bar->rest.size()));
     add_bar(*bar, is_nested_bar);
     text = bar->rest;
   }
   if (text.size() < 2) return;
-  // A bar that could not be parsed is broken, or counts bytes.
-  if (text_after(text, "%|")) return times_.ending.add(text, line_, /*has_metrics=*/true);
   reset_scanned(text);
+  // A bar that could not be parsed is broken, or counts bytes. Other output may follow it.
+  if (text_after(text, "%|")) {
+    scanner_.scan(text.substr(text.rfind('|')), scanned_);
+    note_values();
+    return times_.ending.add(text, line_, /*has_metrics=*/true);
+  }
   const bool is_row = table_.read_row(text, scanner_, scanned_);
   if (!is_row && add_bare_scalars(text)) return;
   if (!is_row) scanner_.scan(text, scanned_);
   if (text.starts_with("{'train_runtime': ")) times_.ending.recover(line_);
-  times_.ending.add(text, line_, scanned_.has_loss, time_stamp_in(scanned_));
-  if (is_row) table_.check_losses(times_.ending, line_);
+  times_.ending.add(text, line_, scanned_.has_finite_loss(), time_stamp_in(scanned_));
+  note_values();
   note_peaks(text);
-  if (const LogField* steps = scanned_.find(FieldRole::kStepsPerEpoch))
+  if (const LogField* steps = scanned_.find(FieldRole::kStepsPerEpoch);
+      steps != nullptr && is_count_field(*steps))
     times_.steps_per_epoch = steps->value;
   // The size of the evaluation set may follow under the same name.
   if (const LogField* samples = scanned_.find(FieldRole::kSamplesPerEpoch))
@@ -282,6 +289,7 @@ void TimesRecorder::add_bar(const BarDrawing& bar, bool is_nested) {
   const Kind labeled = scanned_.mentions;
   scanner_.scan(bar.postfix, scanned_);
   scanned_.mentions = Kind::kTraining;
+  if (bar.step > 0) note_values();
   if (bar.is_of_other_work()) {
     if (bar.counts_epochs()) epoch_of_bar_ = static_cast<double>(bar.step);
     times_.skipped_bar_line = line_;
@@ -309,10 +317,12 @@ void TimesRecorder::add_scalar(std::string_view tag, double value, double step, 
   const FieldMeaning& meaning = scanner_.meaning(tag);
   // Megatron-LM writes each scalar again with the samples or tokens in place of the step.
   if (text_after(tag, " vs ")) return;
-  if (meaning.is_of_evaluation) return note_pause(Kind::kEvaluation);
   scanned_.add({&scanner_.meaning("step"), step, 1});
   scanned_.add({&scanner_.meaning("time stamp"), date, date == std::floor(date) ? 1.0 : 0.0});
-  scanned_.add({&meaning, value * meaning.multiplier});
+  scanned_.add(std::isfinite(value) ? LogField{&meaning, value * meaning.multiplier}
+                                    : missing_field(meaning, LogField::kNotFinite));
+  note_values();
+  if (meaning.is_of_evaluation) return note_pause(Kind::kEvaluation);
   note_peaks();
   open_record({.counter = 0}, meaning.id);
 }
@@ -326,7 +336,8 @@ bool TimesRecorder::add_bare_scalars(std::string_view text) {
     return false;
   std::vector<double> numbers;
   for (const std::string& word : split_at(text, kGaps)) {
-    const std::optional<double> number = number_of<double>(word);
+    const std::optional<double> number =
+        kind_of_value(word) == LogField::kNumber ? number_of<double>(word) : NAN;
     if (!number) return false;
     numbers.push_back(*number);
   }
@@ -464,7 +475,6 @@ void TimesRecorder::close_record() {
     builder->series().is_evaluation = open_.mentions != Kind::kTraining && !open_.has_loss;
   }
   open_.has_loss |= open_.mentions == Kind::kTraining && open_.find(FieldRole::kLoss) != nullptr;
-  times_.ending.check_missing_loss(open_, open_place_);
   const RecordSeries& series = builder->series();
   const std::size_t rows = series.rows.size();
   const double position = rows > 0 ? series.rows.back().position : 0;
@@ -484,6 +494,7 @@ void TimesRecorder::close_record() {
     // The total of a counter within an epoch is not the end of the run.
     const bool is_finished = series.total > 0 && last.count >= series.total && last.epoch == 0 &&
                              !series.column_of(FieldRole::kEpoch);
+    health_.note_step(open_.line);
     if (is_finished || last.position < position)
       times_.ending.recover(open_.line);
     else
@@ -504,6 +515,32 @@ SeriesBuilder* TimesRecorder::builder_of(std::uint64_t key) {
 bool TimesRecorder::is_routine_line() {
   SeriesBuilder* const builder = open_.fields.empty() ? nullptr : builder_of(open_key_);
   return builder != nullptr && builder->series().rows.size() > 1000;
+}
+
+/// Passes the scanned values on to the check of the run's health, and notes the run's totals.
+void TimesRecorder::note_values() {
+  std::vector<LogField>& fields = scanned_.fields;
+  // Outside the reports of steps, a null is a setting.
+  const auto is_null = [](const LogField& field) { return field.kind == LogField::kNull; };
+  if (std::ranges::any_of(fields, is_null) && !counter_in(fields) &&
+      scanned_.find(FieldRole::kSpeed) == nullptr && scanned_.find(FieldRole::kEpoch) == nullptr) {
+    std::erase_if(fields, is_null);
+    std::erase_if(scanned_.surplus, is_null);
+    scanned_.has_loss &= scanned_.find(FieldRole::kLoss) != nullptr;
+  }
+  const std::optional<std::size_t> counter = counter_in(fields);
+  health_.add(scanned_, counter ? &fields[*counter] : nullptr);
+  if (const LogField* total = scanned_.find(FieldRole::kTotalSteps);
+      total != nullptr && !counter && is_count_field(*total) && !health_.has_steps() &&
+      is_listed(total->meaning->key,
+                "*total_steps *total_train_steps *total_training_steps *max_steps *max_iters "
+                "*total_iters"))
+    times_.total_steps = total->value;
+  if (const LogField* epoch = scanned_.find(FieldRole::kEpoch); epoch && epoch->total > 0) {
+    times_.first_epoch = std::min(times_.first_epoch, epoch->value);
+    times_.last_epoch = std::max(times_.last_epoch, epoch->value);
+    times_.total_epochs = epoch->total;
+  }
 }
 
 void TimesRecorder::note_peaks(std::string_view text) {
@@ -535,12 +572,14 @@ void TimesRecorder::note_pause(Kind pause) {
 void TimesRecorder::begin_run() {
   close_record();
   times_.peaks.clear();
+  times_.last_epoch = times_.total_epochs = 0;
   times_.ending.recover(line_);
   for (auto& [key, builder] : builders_) builder.series().is_of_earlier_run = true;
 }
 
 LoggedTimes TimesRecorder::finish() && {
   close_record();
+  times_.health = health_.finish();
   for (auto& [key, builder] : builders_)
     if (!builder.series().is_of_earlier_run) times_.series.push_back(std::move(builder).finish());
   for (RecordSeries& series : times_.series)

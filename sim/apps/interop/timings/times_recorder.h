@@ -2,6 +2,7 @@
 // knowledge of the program or the job. step_reading.h interprets the result.
 #pragma once
 
+#include "sim/apps/interop/timings/field_health.h"
 #include "sim/apps/interop/timings/log_ending.h"
 #include "sim/apps/interop/timings/log_table.h"
 #include "sim/apps/interop/timings/log_text.h"
@@ -23,7 +24,11 @@ struct LoggedTimes {
   std::vector<RecordSeries> series = {};  ///< those of the last run, the most promising first
   std::vector<LoggedPeak> peaks = {};
   double steps_per_epoch = 0, samples_per_epoch = 0;  ///< as the log announces them; 0: unknown
+  double total_steps = 0;  ///< as a line before the steps announces it; 0: unknown
   LogEnding ending = {};
+  std::vector<FieldHealth> health = {};
+  /// The lowest and the highest epoch of fields such as "epoch 3/10", and their total; 0: none.
+  double first_epoch = INFINITY, last_epoch = 0, total_epochs = 0;
   std::string unread = {};  ///< describes a part of the input that could not be read, if any
   std::int64_t skipped_bar_line = 0;  ///< the line of the last bar of other work; 0: none
 
@@ -31,6 +36,8 @@ struct LoggedTimes {
   bool has_steps() const;
   /// Returns whether the log has a field or a run with the name_key() `key`.
   bool has_field(std::string_view key) const;
+  /// Returns a warning if the run ends in an error, or else health_warning().
+  std::optional<Note> warning(std::span<const StatedReading> stated = {}) const;
 };
 
 class TimesRecorder {
@@ -43,7 +50,6 @@ class TimesRecorder {
   /// Adds a scalar of an event file. `date` is in seconds since 1970.
   void add_scalar(std::string_view tag, double value, double step, double date);
   void note_pause(StepInterval::Kind pause);
-  void add_nonfinite_scalar(std::string_view tag) { times_.ending.check_value(tag, "nan", line_); }
   void note_unread(std::string description) { times_.unread = std::move(description); }
   /// Notes that the program starts again, so that earlier steps do not give the step time.
   void begin_run();
@@ -63,6 +69,7 @@ class TimesRecorder {
   void open_record(RecordPlace place, std::uint64_t key);
   void close_record();
   void reset_scanned(std::string_view text);
+  void note_values();
   void note_peaks(std::string_view text = {});
   void split_epoch_and_batch();
   void rename_time_of_all_steps();
@@ -72,6 +79,7 @@ class TimesRecorder {
 
   FieldScanner scanner_;
   LogTable table_;
+  HealthRecorder health_;
   LoggedTimes times_;
   std::vector<std::pair<std::uint64_t, SeriesBuilder>> builders_;
   std::int64_t line_ = 0;

@@ -232,15 +232,17 @@ Witness decide_with_clock(const SeriesTimeline& timeline, std::span<const Witnes
                      (ratio < 1 ? ratio * kNearby > 1
                                 : ratio * kAgreement > 2 && dissenter->readings.size() == 1 &&
                                       reading.unit.span == UnitSpan::kStep));
+  const Witness timer = with_reading(*dissenter, reading);
+  const std::string other = (wins ? clock : timer).option();
   if (!hints.has_step_timer || clock.seconds() > kNearby * reading.seconds)
     notes.push_back(warning_note(
         "timer_and_clock_differ",
         quoted_field(dissenter->meaning.name) + " gives " + to_text(Seconds(reading.seconds)) +
             " per step, but the log's clock shows " + to_text(Seconds(clock.seconds())) +
             "; to use " + (wins ? "the clock" : "that field") + " instead, add --measured-as " +
-            (wins ? clock.meaning.key : reading.field + "=" + unit_option(reading.unit)),
-        {{"field", reading.field}}));
-  return wins ? with_reading(*dissenter, reading) : clock;
+            other,
+        {{"field", reading.field}, {kOtherReading, other}}));
+  return wins ? timer : clock;
 }
 
 /// Returns whether another field of the records, or their estimate of the remaining time, implies
@@ -278,6 +280,10 @@ Witness narrowed(const SeriesTimeline& timeline, std::span<const Witness> witnes
 }
 
 }  // namespace
+
+std::string Witness::option() const {
+  return is_clock() ? meaning.key : meaning.key + "=" + unit_option(readings.front().unit);
+}
 
 const PossibleReading* Witness::reading_near(double step_seconds, double factor) const {
   const auto distance = [&](const PossibleReading& reading) {
@@ -391,7 +397,10 @@ std::optional<Witness> deciding_witness(const SeriesTimeline& timeline,
       notes.push_back(warning_note(
           "timers_differ",
           quoted_field(first.meaning.name) + " is taken for the step time, but " + rival,
-          {{"field", meaning.key}}));
+          {{"field", meaning.key},
+           meaning.key == first.meaning.key
+               ? MessageField{kOtherFactor, number_text(other.seconds() / result.seconds())}
+               : MessageField{kOtherReading, other.option()}}));
     }
   }
   return result;

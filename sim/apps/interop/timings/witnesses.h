@@ -16,6 +16,8 @@ struct Witness {
   bool is_selected = false;                    ///< whether the user named the field
 
   bool is_clock() const { return meaning.unit.span == MeasuredUnit::Span::kRun; }
+  /// Returns the value of --measured-as that selects the first reading.
+  std::string option() const;
   double seconds() const { return readings.front().seconds; }
   /// Returns the reading nearest to `step_seconds` if it is within `factor` of it, or else null.
   const PossibleReading* reading_near(double step_seconds, double factor) const;
@@ -34,6 +36,12 @@ const Witness* clock_among(std::span<const Witness> witnesses);
 std::optional<Witness> deciding_witness(const SeriesTimeline& timeline,
                                         std::span<const Witness> witnesses, const LogHints& hints,
                                         std::vector<Note>& notes);
+
+/// A warning that stands for a second reading has one of these fields: the value of --measured-as
+/// that selects that reading, or else the factor by which it changes the step time. kFirstReading
+/// is the value that confirms the reading that was used.
+inline constexpr const char *kOtherReading = "other_reading", *kOtherFactor = "other_factor",
+                            *kFirstReading = "reading";
 
 /// Returns `name` in quotes, as printable text.
 std::string quoted_field(std::string_view name);

@@ -1,5 +1,6 @@
 #include "sim/apps/interop/importers/logs/log_measurement.h"
 
+#include <algorithm>
 #include <cmath>
 #include <filesystem>
 
@@ -7,6 +8,7 @@
 #include "sim/apps/interop/importers/logs/torchtitan_messages.h"
 #include "sim/apps/interop/timings/step_reading.h"
 #include "sim/apps/interop/timings/typed_figures.h"
+#include "sim/apps/interop/timings/witnesses.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
 #include "sim/base/words.h"
@@ -70,6 +72,58 @@ StepReading logged_steps(const TrainingLog& log, const TimedJob& job,
                     stated);
 }
 
+/// Returns the factor on a step time if the FLOPs that gave it count the full attention matrix.
+double full_attention_factor(const Scenario& scenario) {
+  const WorkloadFacts facts = workload_facts(scenario);
+  return facts.model_flops / facts.causal_flops;
+}
+
+/// Computes the second reading that each warning of `first` stands for (witnesses.h).
+std::vector<OtherReading> other_readings(const StepReading& first, const TrainingLog& log,
+                                         const Scenario& scenario, const TimedJob& job,
+                                         const std::vector<StatedReading>& stated) {
+  std::vector<OtherReading> all;
+  if (!first.statistics) return all;
+  for (const Note& warning : first.warnings) {
+    OtherReading other{.doubt = warning.text,
+                       .first_option = field_value(warning.fields, kFirstReading),
+                       .option = field_value(warning.fields, kOtherReading)};
+    if (other.first_option.empty()) other.first_option = first.option;
+    const double factor =
+        warning.code == "flop_convention"
+            ? full_attention_factor(scenario)
+            : number_of<double>(field_value(warning.fields, kOtherFactor)).value_or(0);
+    if (!other.option.empty()) {
+      std::vector<StatedReading> changed = stated;
+      changed.push_back(stated_reading(other.option));
+      try {
+        StepReading second = logged_steps(log, job, changed);
+        other.step_time = Seconds(second.statistics.value_or(StepStatistics{}).median);
+        other.intervals = std::move(second.times.intervals);
+      } catch (const Error&) {
+        // The option leaves several units open, so it gives no reading to compare.
+        continue;
+      }
+    } else if (factor > 0 && !other.first_option.empty()) {
+      other.step_time = Seconds(factor * first.statistics->median);
+      other.intervals = first.times.intervals;
+      for (StepInterval& interval : other.intervals)
+        interval.step_time = interval.step_time * factor;
+    }
+    if (other.step_time.value() > job.least_seconds) all.push_back(std::move(other));
+  }
+  return all;
+}
+
+/// Compares the last epoch of a log with its total. Epochs may be numbered from 0 or from 1.
+void check_last_epoch(const LoggedTimes& log, RunTimes& times) {
+  if (log.total_epochs == 0 || times.shows_end) return;
+  if (log.last_epoch < log.total_epochs - (log.first_epoch == 1 ? 0 : 1))
+    times.early_end = "stops in epoch " + with_thousands(log.last_epoch) + " of " +
+                      with_thousands(log.total_epochs);
+  times.shows_end = times.early_end.empty();
+}
+
 void measure_time(const TrainingLog& log, const Scenario& scenario, StepReading reading,
                   LogMeasurement& result) {
   Published& figures = result.figures;
@@ -129,7 +183,8 @@ void measure_time(const TrainingLog& log, const Scenario& scenario, StepReading 
 }
 
 /// Takes the largest peak of the kind that a prediction is best compared with.
-void measure_peaks(std::span<const PeakReading> peaks, LogMeasurement& result) {
+void measure_peaks(std::span<const PeakReading> peaks, const TimedJob& job,
+                   LogMeasurement& result) {
   Published& figures = result.figures;
   for (const MemoryKind kind : {MemoryKind::kAllocated, MemoryKind::kReserved, MemoryKind::kDevice,
                                 MemoryKind::kUnstated}) {
@@ -153,6 +208,11 @@ void measure_peaks(std::span<const PeakReading> peaks, LogMeasurement& result) {
       figures.reserved_memory = size;
       continue;
     }
+    if (largest.may_be_percentage)
+      result.times.other_readings.push_back(
+          {.doubt = largest.field + " may be a percentage",
+           .first_option = "GiB",
+           .peak_memory = Bytes(std::llround(largest.bytes / (1 << 30) / 100 * job.memory_bytes))});
     figures.peak_memory = size;
     figures.memory_kind = kind;
     result.notes.push_back(source_note("measured_peak_memory",
@@ -176,17 +236,18 @@ void warn_of_unread(const TrainingLog& log, std::span<const StatedReading> state
 }
 
 /// States how a typed FLOP/s or MFU was converted, as a warning if the other convention matters.
-Note flop_convention_note(const Scenario& scenario, Seconds step_time) {
-  const WorkloadFacts facts = workload_facts(scenario);
-  const double factor = facts.model_flops / facts.causal_flops;
+void note_flop_convention(const Scenario& scenario, LogMeasurement& result) {
+  const double factor = full_attention_factor(scenario);
   const std::string text =
       "the FLOPs are the model's, without recomputation or masked attention scores, and MFU refers "
       "to the dense " +
-      facts.precision_name + " peak";
-  if (factor < 1.03) return source_note("flop_convention", text);
-  return warning_note("flop_convention",
-                      text + "; if your figure counts the full attention matrix, a step takes " +
-                          to_text(step_time * factor));
+      workload_facts(scenario).precision_name + " peak";
+  if (factor < 1.03) return result.notes.push_back(source_note("flop_convention", text));
+  const Seconds other = result.figures.step_time * factor;
+  result.notes.push_back(warning_note(
+      "flop_convention",
+      text + "; if your figure counts the full attention matrix, a step takes " + to_text(other)));
+  result.times.other_readings.push_back({.doubt = result.notes.back().text, .step_time = other});
 }
 
 void measure_memory(const TrainingLog& log, const Scenario& scenario, LogMeasurement& result) {
@@ -231,7 +292,9 @@ LogMeasurement measurement_of(const TrainingLog& log, const Scenario& scenario,
   result.figures.is_own = true;
   result.figures.source = std::filesystem::path(log.file).filename().string();
   const TimedJob job = timed_job(scenario);
-  measure_time(log, scenario, logged_steps(log, job, stated), result);
+  StepReading steps = logged_steps(log, job, stated);
+  steps.times.other_readings = other_readings(steps, log, scenario, job, stated);
+  measure_time(log, scenario, std::move(steps), result);
   if (log.tracks_cpu_memory && result.figures.step_time > Seconds(0))
     result.notes.push_back(warning_note(
         "slow_memory_tracker",
@@ -251,17 +314,16 @@ LogMeasurement measurement_of(const TrainingLog& log, const Scenario& scenario,
     // know which of their sizes are intact.
     if (result.figures.peak_memory == Bytes(0) && result.figures.step_time > Seconds(0) &&
         log.format != LogFormat::kMegatron && log.format != LogFormat::kTorchtitan)
-      measure_peaks(read_peaks(*log.times, job, stated), result);
+      measure_peaks(read_peaks(*log.times, job, stated), job, result);
     warn_of_unread(log, stated, result.notes);
     result.times.is_logged = true;
-    if (const auto failure = log.times->ending.warning()) {
-      result.notes.push_back(*failure);
-      result.times.failure = failure->text;
-      result.times.is_failure_in_doubt = failure->code == kLossMissing;
-      // A scenario stores either a step time or that the run did not fit.
-      result.figures.out_of_memory =
-          failure->code == kLogEndsOutOfMemory && result.figures.step_time == Seconds(0);
-    }
+    result.times.is_partial = std::ranges::any_of(stated, &StatedReading::is_partial);
+    check_last_epoch(*log.times, result.times);
+    add_logged_failure(log, readings, result.times, result.notes);
+    // A scenario stores either a step time or that the run did not fit.
+    result.figures.out_of_memory =
+        result.figures.step_time == Seconds(0) &&
+        std::ranges::count(result.notes, kLogEndsOutOfMemory, &Note::code) > 0;
   }
   if (result.figures.step_time == Seconds(0) && result.figures.peak_memory == Bytes(0) &&
       !result.figures.out_of_memory)
@@ -269,11 +331,21 @@ LogMeasurement measurement_of(const TrainingLog& log, const Scenario& scenario,
   return result;
 }
 
+void add_logged_failure(const TrainingLog& log, std::span<const std::string> readings,
+                        RunTimes& times, std::vector<Note>& notes) {
+  const std::optional<Note> warning = log.times->warning(stated_readings(readings));
+  if (!warning) return;
+  notes.push_back(*warning);
+  if (warning->code != kRecoveredValue) times.failure = warning->text;
+  times.is_failure_in_doubt = warning->code == kLossMissing;
+}
+
 bool is_typed_measurement(std::string_view text) { return looks_like_figures(text); }
 
 LogMeasurement typed_measurement(const std::string& text, const Scenario& scenario,
                                  std::span<const std::string> readings) {
-  const TypedFigures typed = typed_figures(text, timed_job(scenario), stated_readings(readings));
+  const TimedJob job = timed_job(scenario);
+  const TypedFigures typed = typed_figures(text, job, stated_readings(readings));
   LogMeasurement result;
   result.figures.is_own = true;
   result.figures.source = text;
@@ -287,9 +359,9 @@ LogMeasurement typed_measurement(const std::string& text, const Scenario& scenar
     result.notes.push_back(source_note("measured_step_time", "a step takes " + to_text(time),
                                        {{"step_time", to_text(time)}}));
     if (speed->unit.measure >= MeasuredUnit::Measure::kFlopRate)
-      result.notes.push_back(flop_convention_note(scenario, time));
+      note_flop_convention(scenario, result);
   }
-  measure_peaks(typed.peaks, result);
+  measure_peaks(typed.peaks, job, result);
   return result;
 }
 

@@ -28,6 +28,11 @@ struct LogMeasurement {
 LogMeasurement measurement_of(const TrainingLog& log, const Scenario& scenario,
                               std::span<const std::string> readings = {});
 
+/// Adds the warning about the ending or the health of `log`, if any, to `notes`, and a failure to
+/// `times`. `readings` are the values of --measured-as.
+void add_logged_failure(const TrainingLog& log, std::span<const std::string> readings,
+                        RunTimes& times, std::vector<Note>& notes);
+
 /// Returns whether `text` is "oom" or starts like a number, and is not plainly a file name.
 bool is_typed_measurement(std::string_view text);
 

@@ -142,20 +142,18 @@ TrainingLog completed_log(TrainingLog log, const TrainingLog& other) {
   log.versions.insert(other.versions.begin(), other.versions.end());
   if (log.model.config.empty() && (log.model.name.empty() || !other.model.config.empty()))
     log.model = other.model;
-  const auto severity = [](const TrainingLog& of) {
-    const std::optional<Note> failure = of.times ? of.times->ending.warning() : std::nullopt;
-    if (!failure) return 0;
-    return failure->code == kLossMissing ? 1 : failure->code == kLogEndsOutOfMemory ? 3 : 2;
-  };
-  const auto failed = severity(log) >= severity(other) ? log.times : other.times;
+  std::shared_ptr<const LoggedTimes> second = other.times;
   if (!log.has_steps && (other.has_steps || !log.times)) {
-    log.times = other.times;
+    std::swap(log.times, second);
     log.has_steps = other.has_steps;
   }
   // A failure counts in any file of a run, whichever file gives the step times.
-  if (failed && failed != log.times && failed->ending.warning()) {
+  if (second) {
     LoggedTimes times = *log.times;
-    times.ending = failed->ending;
+    if (const auto error = second->ending.warning();
+        error && (error->code == kLogEndsOutOfMemory || !times.ending.warning()))
+      times.ending = second->ending;
+    std::ranges::copy(second->health, std::back_inserter(times.health));
     log.times = std::make_shared<const LoggedTimes>(std::move(times));
   }
   if (other.format != LogFormat::kTrainer) return log;
