@@ -52,6 +52,7 @@ MeasuredRun judged_run(const RunScenario& run, const Report& simulated,
   if (run.is_stated) hold_out_own_run(judged.scenario, simulated);
   if (match >= JobMatch::kOtherSettings || !judged.scenario.software.measured_runs.empty())
     judged.report = predict(judged.scenario).report;
+  judged.baseline = stored_baseline(judged.scenario, simulated);
   return judged;
 }
 
@@ -71,6 +72,8 @@ void add_judged_run(MeasuredRun run, std::vector<MeasuredRun>& runs) {
     return run.is_superseded ||
            (a.out_of_memory == b.out_of_memory && a.memory_kind == b.memory_kind &&
             a.partial_memory == b.partial_memory && known.times.failure == run.times.failure &&
+            known.times.early_end == run.times.early_end &&
+            known.times.other_readings.size() >= run.times.other_readings.size() &&
             (known.times.is_logged || !run.times.is_logged) &&
             known.report.expected_step_time == run.report.expected_step_time);
   };

@@ -11,6 +11,7 @@
 #include "sim/base/copy_json.h"
 #include "sim/base/file_pieces.h"
 #include "sim/base/plain_text.h"
+#include "sim/base/quantity_text.h"
 #include "sim/predict/result/expectation.h"
 #include "sim/question/job_run.h"
 #include "sim/question/judged_runs.h"
@@ -92,6 +93,23 @@ bool limits_search_memory(const MeasuredRun& run) {
   return run.is_of_job && run.scenario.published.out_of_memory && !run.scenario.recorded;
 }
 
+/// Asks for the reading of a log whose timed lines may be no steps at all, such as sums over
+/// epochs.
+void require_lines_of_steps(const MeasuredRun& run) {
+  const Seconds time = run.scenario.published.step_time, expected = run.report.expected_step_time;
+  if (!run.times.lacks_counter || time <= expected * kWrongUnitFactor) return;
+  ask_for_reading(
+      {.file = run.name,
+       .line = static_cast<int>(run.times.example_line),
+       .message = "gets no verdict: " + run.times.reading + " gives a step of " + to_text(time) +
+                  ", but its lines have no step counter, and the prediction is " +
+                  to_text(expected) +
+                  ". Name the field that times a step, as in --measured-as FIELD=s/step, state the "
+                  "steps between lines, as in --measured-as 10steps/line, or give the step time "
+                  "itself, as in --measured 1.25s"},
+      {});
+}
+
 /// Adds the verdict on `run` to `all`, and the run to `runs` if it may correct predictions.
 void add_read_run(RunScenario run, const MeasurementContext& context, UserMeasurements& all,
                   std::vector<CheckedRun>& runs) {
@@ -103,6 +121,7 @@ void add_read_run(RunScenario run, const MeasurementContext& context, UserMeasur
   apply_profiles(profiles, context.library, run);
   Report report = simulation_of(run, context);
   MeasuredRun judged = judged_run(run, report, context);
+  require_lines_of_steps(judged);
   if (run.is_of_job && !all.profiles.empty()) {
     // The correction must not count again what the profiles of the probes already explain.
     apply_profiles(all.profiles, context.library, run);
@@ -180,7 +199,7 @@ bool is_quiet_stream(const std::string& file) {
           read_training_log(std::filesystem::path(file).replace_extension(".err")).has_steps))
       return false;
     const TrainingLog log = read_training_log(file);
-    return !log.has_steps && !log.times->ending.warning() &&
+    return !log.has_steps && !log.times->warning() &&
            std::ranges::none_of(log.times->series, &RecordSeries::shows_training);
   } catch (const Error&) {
     return false;
@@ -336,6 +355,19 @@ void UserMeasurements::judge_stated_run(const std::string& name,
     return given.is_of_job && !contradicts_job(given, context.notes) &&
            given.scenario.published.step_time > Seconds(0);
   });
+  const Published& saved = stated.scenario.published;
+  // The run that the scenario states is a baseline for others, but not for itself.
+  const auto is_stated_run = [&](const MeasuredRun& given) {
+    const Published& figures = given.scenario.published;
+    return figures.source == saved.source && figures.step_time == saved.step_time;
+  };
+  for (MeasuredRun& given : judged.runs)
+    if (given.is_of_job && !saved.out_of_memory && !is_stated_run(given)) {
+      const bool is_same_kind = saved.memory_kind == given.scenario.published.memory_kind;
+      given.baseline.add({saved.step_time, is_same_kind && !saved.memory_is_partial()
+                                               ? saved.peak_memory
+                                               : Bytes(0)});
+    }
   if (const Verdict verdict = stated.verdict(); verdict.time || verdict.memory)
     add_judged_run(std::move(stated), judged.runs);
 }

@@ -28,7 +28,8 @@ JudgedValue judged_memory(Bytes measured, MemoryKind kind, const Report& report,
   return {.measured = byte_count(measured),
           .predicted = predicted,
           .low = std::round(least * (stage.reserved_low / stage.reserved)),
-          .high = std::round(predicted * (stage.reserved_high / stage.reserved))};
+          .high = std::round(predicted * (stage.reserved_high / stage.reserved)),
+          .least = least};
 }
 
 /// Returns "12 % below" or "2.18 times", to be followed by the predicted value.
@@ -41,12 +42,18 @@ std::string relation_text(double ratio) {
 }
 
 std::string against_prediction(const JudgedValue& value, const ShownUnit& unit) {
-  return ", " + relation_text(value.ratio()) + " the predicted " + unit.text(value.predicted);
+  return ", " + relation_text(value.ratio()) +
+         (value.is_of_baseline ? " the baseline's " : " the predicted ") +
+         unit.text(value.predicted);
+}
+
+std::string tolerance_text(const JudgedValue& value) {
+  return value.tolerance ? printed(" (tolerance: %g %%)", 100 * *value.tolerance) : "";
 }
 
 std::string interval_clause(Outcome outcome, const JudgedValue& value, const ShownUnit& unit) {
-  return std::string(outcome == Outcome::kInside ? "; inside" : "; outside") +
-         " the 90 % interval of " + unit.range(value.low, value.high);
+  return std::string(outcome == Outcome::kInside ? "; inside " : "; outside ") + range_name(value) +
+         " of " + unit.range(value.low, value.high);
 }
 
 ShownUnit judged_time_unit(const JudgedValue& time) {
@@ -80,6 +87,7 @@ void write_judged_value(JsonWriter& json, const JudgedValue& value, bool is_size
     is_size ? json.member(name + "_bytes", static_cast<std::int64_t>(number))
             : json.member(name + "_s", number);
   json.member("ratio", value.ratio());
+  if (value.tolerance) json.member("against", value.is_of_baseline ? "baseline" : "prediction");
 }
 
 }  // namespace
@@ -138,27 +146,36 @@ bool is_inconclusive(const Verdict& verdict) {
          std::max(verdict.time->ratio(), 1 / verdict.time->ratio()) >= kLargeRatio;
 }
 
-std::string verdict_headline(const Verdict& verdict) {
-  constexpr std::array kTimes = {"As predicted", "Slower than predicted", "Faster than predicted"};
-  constexpr std::array kSizes = {"Memory as predicted", "More memory than predicted",
-                                 "Less memory than predicted"};
+std::string verdict_headline(const Verdict& verdict, std::string_view opening) {
+  constexpr std::array kTimes = {"As", "Slower than", "Faster than"};
+  constexpr std::array kSizes = {"Memory as", "More memory than", "Less memory than"};
+  const auto start = [&](const char* relation, const JudgedValue& value) {
+    if (!opening.empty()) return std::string(opening) + ": ";
+    return std::string(relation) + (value.is_of_baseline ? " the baseline: " : " predicted: ");
+  };
   const Outcome time = verdict.stated_time_outcome(), memory = verdict.memory_outcome();
   if (verdict.time && !verdict.out_of_memory &&
-      (time != Outcome::kInside || memory == Outcome::kInside)) {
-    const ShownUnit unit = judged_time_unit(*verdict.time);
-    const std::string figures = measured_time_text(*verdict.time) + " per step" +
-                                against_prediction(*verdict.time, unit) + " " +
-                                unit.likely(verdict.time->p10, verdict.time->p90);
-    return time == Outcome::kInside && is_inconclusive(verdict)
+      (time != Outcome::kInside || memory == Outcome::kInside || !opening.empty())) {
+    const JudgedValue& value = *verdict.time;
+    const ShownUnit unit = judged_time_unit(value);
+    const std::string figures =
+        measured_time_text(value) + " per step" + against_prediction(value, unit) +
+        (value.tolerance ? tolerance_text(value) : " " + unit.likely(value.p10, value.p90));
+    return time == Outcome::kInside && is_inconclusive(verdict) && !value.tolerance
                ? "Inconclusive: " + figures + ", but inside its wide 90 % interval."
-               : kTimes[static_cast<std::size_t>(time)] + (": " + figures) + ".";
+               : start(kTimes[static_cast<std::size_t>(time)], value) + figures + ".";
   }
   if (!verdict.memory || verdict.partial_memory != PartialMemory::kNo)
     return "No verdict: the run has no measurement that is comparable with the prediction.";
   // A job that should have fitted is not "as predicted", even if its interval reaches the capacity.
   const bool should_fit = verdict.out_of_memory && verdict.memory->ratio() > 1;
-  return kSizes[static_cast<std::size_t>(should_fit ? Outcome::kAbove : memory)] +
-         (": " + memory_against_prediction(verdict)) + ".";
+  return start(kSizes[static_cast<std::size_t>(should_fit ? Outcome::kAbove : memory)],
+               *verdict.memory) +
+         memory_against_prediction(verdict) + tolerance_text(*verdict.memory) + ".";
+}
+
+std::string range_name(const JudgedValue& value) {
+  return value.tolerance ? "the limits" : "the 90 % interval";
 }
 
 std::string time_verdict_text(const JudgedValue& time) {
@@ -203,6 +220,14 @@ void write_verdict_figures(JsonWriter& json, const Verdict& verdict) {
   json.member("kind", kMemoryKindNames[static_cast<std::size_t>(verdict.memory_kind)]);
   json.member("out_of_memory", verdict.out_of_memory);
   write_judged_value(json, *verdict.memory, true);
+  json.end_object();
+}
+
+void write_judgement(JsonWriter& json, const Judgement& judgement) {
+  json.key("check");
+  json.begin_object();
+  json.member("passed", judgement.passes());
+  json.member("headline", judgement.headline);
   json.end_object();
 }
 

@@ -6,6 +6,7 @@
 #include <optional>
 #include <span>
 #include <string>
+#include <vector>
 
 #include "sim/base/json_writer.h"
 #include "sim/predict/result/step_report.h"
@@ -22,6 +23,10 @@ inline constexpr double kSlowRatio = 1.15;
 struct JudgedValue {
   double measured = 0, predicted = 0, low = 0, high = 0;
   double p10 = 0, p90 = 0;  ///< the 80 % range of a step time, which decides nothing
+  double least = 0;  ///< the prediction of the smallest kind of memory, if the kind is unstated
+  /// Set in a check, whose limits are then `low` and `high`.
+  std::optional<double> tolerance = {};
+  bool is_of_baseline = false;  ///< `predicted` is the figure of an earlier run.
 
   double ratio() const { return measured / predicted; }
   Outcome outcome() const {
@@ -47,8 +52,20 @@ struct Verdict {
   bool is_slow() const { return time && time->ratio() > kSlowRatio; }
   bool is_as_predicted() const { return is_inside() && !is_slow(); }
   bool is_healthy() const { return is_as_predicted() && !out_of_memory; }
-  /// Returns the outcome that texts state. Checks and released JSON keys use time_outcome().
+  /// Returns the outcome that texts state. Checks and JSON keys use time_outcome().
   Outcome stated_time_outcome() const { return is_slow() ? Outcome::kAbove : time_outcome(); }
+};
+
+/// The result of --fail-if. It gives both the first line of the answer and the exit code.
+struct Judgement {
+  struct Failure {
+    std::string run, reason;
+  };
+
+  std::string headline = {};
+  std::vector<Failure> failures = {};
+
+  bool passes() const { return failures.empty(); }
 };
 
 /// Returns the prediction for a measurement of `kind`, corrected by the user's runs `stored`.
@@ -63,8 +80,11 @@ Verdict verdict_of(const Published& measured, const Report& report,
 /// Returns whether the step time is inside its interval only because that interval is very wide.
 bool is_inconclusive(const Verdict& verdict);
 
-/// Returns the verdict as one sentence that can head an answer.
-std::string verdict_headline(const Verdict& verdict);
+/// Returns the verdict as one sentence that can head an answer. `opening`, unless it is empty,
+/// replaces its first words, such as "As predicted".
+std::string verdict_headline(const Verdict& verdict, std::string_view opening = {});
+/// Returns "the 90 % interval" or, in a check, "the limits".
+std::string range_name(const JudgedValue& value);
 /// Formats a step time: "6.42 s, 12 % below the predicted 7.30 s; inside the 90 % interval of
 /// 6.10 to 9.20 s".
 std::string time_verdict_text(const JudgedValue& time);
@@ -75,5 +95,7 @@ std::string memory_verdict_text(const Verdict& verdict);
 /// write_verdict_figures() omits the first.
 void write_verdict(JsonWriter& json, const Verdict& verdict);
 void write_verdict_figures(JsonWriter& json, const Verdict& verdict);
+/// Writes the member "check" of the current JSON object.
+void write_judgement(JsonWriter& json, const Judgement& judgement);
 
 }  // namespace stepcast

@@ -120,11 +120,14 @@ TEST_F(Diagnose, LeadsWithTheVerdictThatPredictGivesForTheTracedStep) {
   const ProgramRun run = diagnose({"traces", "--scenario", "run.json", "--report", "page.html",
                                    "--fail-if", "outside", "--tolerance", "0%"});
   EXPECT_EQ(run.exit_code, 8) << run.err;
-  EXPECT_TRUE(run.out.starts_with(headline)) << run.out;
+  EXPECT_TRUE(run.out.starts_with(headline.substr(0, headline.find(" (")))) << run.out;
   EXPECT_NE(
       read_text_file(folder_.path("page.html"), 1 << 20).find("<h1>Slower than predicted: 600"),
       std::string::npos);
-  const JsonValue root = document({"traces", "--scenario", "run.json", "--fail-if", "outside"});
+  const JsonValue root =
+      document({"traces", "--scenario", "run.json", "--fail-if", "outside", "--tolerance", "60%"});
+  EXPECT_TRUE(
+      root.member("check")->member("headline")->as_string()->starts_with("Passes the check"));
   EXPECT_EQ(figure(root.member("verdicts")->elements().at(0), "time", "measured_s"), step);
 }
 

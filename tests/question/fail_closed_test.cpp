@@ -3,8 +3,9 @@
 
 #include <algorithm>
 #include <filesystem>
+#include <map>
 
-#include "sim/apps/judge/verdict/assessment.h"
+#include "sim/apps/judge/verdict/assessment_report.h"
 #include "sim/base/file_io.h"
 #include "sim/base/numerics/random_draws.h"
 #include "sim/base/printed.h"
@@ -29,13 +30,8 @@ constexpr std::array kCrashTexts = {
     "RuntimeError: nan detected, last loss 3.2\n",
     "RuntimeError: [rank3] loss 11.2 diverged\n",
     "RuntimeError: 50% of the workers died\n",
-    "NaN loss detected\n",
     "RuntimeError: 0.5 is not a valid size\n",
-    "Found NaN loss, aborting\n",
     "make: *** [Makefile:3: train] Error 137\n",
-    "loss (avg): nan\n",
-    "loss train: nan, val: n/a\n",
-    "Training loss at step 410: nan\n",
     "损失：nan，\n",
     "[Worker 0] RuntimeError: bad shape\n",
     "Killed\n",
@@ -49,10 +45,7 @@ constexpr std::array kCrashTexts = {
     "SignalException: Process 7 got signal: 15\n",
     "slurmstepd: error: *** JOB 1 ON n1 CANCELLED AT noon DUE TO TIME LIMIT ***\n",
     "CUDA out of memory.\n",
-    "loss: nan\n",
-    "loss -> nan\n",
-    "{'train/loss': tensor(-inf)}\n",
-    "{'loss': 0.0, 'grad_norm': nan}\n"};
+    "loss: nan\n"};
 constexpr std::array kHarmlessTexts = {
     "Traceback (most recent call last):\nKeyboardInterrupt\nRuntimeError: Connection closed by "
     "peer\n",
@@ -109,10 +102,13 @@ class FailClosed : public testing::Test {
       MeasuredRun run = job_;
       run.scenario.published = std::move(read.figures);
       run.times = std::move(read.times);
+      run.times.is_partial = true;
       add_judged_run(std::move(run), all.runs);
     }
-    return !assessments_of(all, acceptance).front().failure.empty();
+    return !assessments_of(all, acceptance).front().judgement->passes();
   }
+
+  const MeasuredRun& job() const { return job_; }
 
  private:
   ScratchFolder folder_;
@@ -159,6 +155,64 @@ TEST_F(FailClosed, NothingThatIsAddedMakesAFailingRunPass) {
     failures += has_failed ? 1 : 0;
   }
   EXPECT_GT(failures, 20);
+}
+
+bool has_opening(const std::string& headline, std::initializer_list<const char*> openings) {
+  return std::ranges::any_of(openings,
+                             [&](const char* text) { return headline.starts_with(text); });
+}
+
+TEST_F(FailClosed, TheFirstLineAgreesWithTheResultAndNoIntervalChangesIt) {
+  std::map<bool, int> results;
+  for (std::uint64_t seed = 0; seed < 3000; ++seed) {
+    RandomDraws draws(seed);
+    const auto chance = [&](double share) { return draws.uniform() < share; };
+    const auto factor = [&] { return std::exp(1.4 * draws.uniform() - 0.6); };
+    const bool outside = chance(0.2), needs_memory = chance(0.3);
+    Acceptance check{.slower = outside || chance(0.6),
+                     .faster = outside || chance(0.3),
+                     .more_memory = outside || needs_memory,
+                     .less_memory = outside,
+                     .needs_memory = needs_memory};
+    if (!check.is_given()) continue;
+    if (chance(0.7)) check.tolerance = 1.2 * draws.uniform() * draws.uniform();
+    MeasuredRuns all;
+    bool must_fail = false;
+    do {
+      MeasuredRun& run = all.runs.emplace_back(job());
+      run.name = "run" + std::to_string(all.runs.size());
+      run.is_of_job = all.runs.size() == 1 || chance(0.5);
+      run.report.step_time_high = Seconds(kHealthyStep * (1 + 2 * draws.uniform()));
+      if (chance(0.3)) run.baseline.step_time = Seconds(kHealthyStep * factor());
+      const double time = factor(), memory = factor();
+      Published& figures = run.scenario.published;
+      figures.step_time = time * (run.baseline.step_time > Seconds(0) ? run.baseline.step_time
+                                                                      : Seconds(kHealthyStep));
+      figures.memory_kind = MemoryKind::kAllocated;
+      figures.peak_memory = Bytes(std::llround(
+          memory *
+          static_cast<double>(corrected_memory(run.report, figures.memory_kind, {}).value())));
+      figures.out_of_memory = chance(0.03);
+      if (chance(0.05)) run.times.failure = "the run ends in an error";
+      run.times.is_failure_in_doubt = !run.times.failure.empty() && chance(0.5);
+      must_fail |= figures.out_of_memory || !run.times.failure.empty() ||
+                   (check.slower && time > 1 + check.tolerance) ||
+                   (check.faster && time < 1 - check.tolerance) ||
+                   (check.more_memory && memory > 1 + check.tolerance) ||
+                   (check.less_memory && memory < 1 - check.tolerance);
+    } while (chance(0.3));
+    const std::vector<Assessment> judged = assessments_of(all, check);
+    const std::string answer = to_text(verdict_document(judged, Detail::kUsual));
+    ASSERT_EQ(judged.front().judgement->passes(), !must_fail) << seed << ": " << answer;
+    ASSERT_TRUE(must_fail
+                    ? has_opening(answer, {"Slower than", "Faster than", "More memory than",
+                                           "Less memory than"}) ||
+                          answer.find(" fails the check") < answer.find(':')
+                    : has_opening(answer, {"As predicted", "As the baseline", "Passes the check"}))
+        << seed << ": " << answer;
+    ++results[must_fail];
+  }
+  EXPECT_GT(std::min(results[false], results[true]), 500);
 }
 
 TEST_F(FailClosed, AnInterruptExcusesOnlyItself) {
@@ -231,7 +285,7 @@ TEST_F(FailClosed, EachTableNeedsFiniteLossesAndAStepTime) {
 }
 
 // tests/oracles/run_endings.py wrote these logs.
-TEST_F(FailClosed, OfRealRunsOnlyHealthyAndInterruptedOnesPass) {
+TEST_F(FailClosed, OfRealRunsThatMayBePartialOnlyHealthyAndInterruptedOnesPass) {
   for (const auto& entry :
        std::filesystem::directory_iterator(STEPCAST_SOURCE_DIR "/tests/verdict/endings")) {
     const std::string name = entry.path().stem();

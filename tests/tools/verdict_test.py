@@ -24,8 +24,8 @@ SCRIPT = ("torchrun --nproc_per_node 8 pretrain_gpt.py --num-layers 12 --hidden-
           "--global-batch-size 64 --bf16")
 
 
-def loop_log(times: list[float]) -> str:
-    return "".join(f"step {step} | loss 3.1 | {1000 * time:.3f} ms/step\n" for step, time in enumerate(times, 1))
+def loop_log(times: list[float], counter: str = "global_step") -> str:
+    return "".join(f"{counter} {step} | loss 3.1 | {1000 * time:.3f} ms/step\n" for step, time in enumerate(times, 1))
 
 
 def megatron_log(seconds: float) -> str:
@@ -144,14 +144,14 @@ class Recoveries(Case):
                 (0, steps(1, 30) + "KeyboardInterrupt\n" + steps(31, 32)))):
             with self.subTest(case):
                 self.write("run.log", log)
-                self.stepcast("validate job.json --measured run.log --fail-if faster", code)
+                self.stepcast("validate job.json --measured run.log --measured-as partial --fail-if faster", code)
 
 
 class Answers(Case):
     def test_the_verdict_heads_the_text_and_the_page(self) -> None:
         for factor, headline in ((1.14, "As predicted"), (1.16, "Slower than predicted"),
                                  (2.2, "Slower than predicted"), (0.6, "Faster than predicted")):
-            self.write("<b>.log", loop_log(30 * [factor * self.time]))
+            self.write("<b>.log", loop_log(30 * [factor * self.time], "step"))
             for command in ("predict", "validate"):
                 run = self.stepcast(f"{command} job.json --measured '<b>.log' --report page.html")
                 self.assertRegex(run.stdout, rf"^{headline}: .* \(likely [\d.,]+ to [\d.,]+ m?s\)")
@@ -165,8 +165,8 @@ class Answers(Case):
         for command in f"validate job.json --measured {self.time}s", "probe job.json --gpus 8 -o probes":
             self.assertIn(likely, self.stepcast(command).stdout.splitlines()[0])
 
-    def test_a_slow_run_inside_the_interval_states_its_loss_and_causes_but_passes(self) -> None:
-        line = f"predict job.json --measured {1.25 * self.time}s --fail-if slower"
+    def test_a_slow_run_inside_the_interval_states_its_loss_and_causes(self) -> None:
+        line = f"predict job.json --measured {1.25 * self.time}s"
         self.assertRegex(self.stepcast(line).stdout, r"lost +3.2 of 16 GPUs, .* USD per hour; \d+ % of published")
         run = self.verdict(line)
         self.assertEqual((run["inside"], run["time"]["outcome"], run["no_fault"]["code"]), (True, "inside", "model"))
@@ -177,7 +177,7 @@ class Answers(Case):
     def test_neither_a_median_nor_a_summary_hides_a_slow_run(self) -> None:
         # The median is 1.1 times the prediction, and the mean 1.225 times.
         self.write("stalls.log", loop_log(20 * (3 * [1.1 * self.time] + [1.6 * self.time])))
-        self.assertRegex(self.stepcast("validate job.json --measured stalls.log --fail-if slower").stdout, "^Slower")
+        self.assertRegex(self.stepcast("validate job.json --measured stalls.log").stdout, "^Slower")
         runs = " ".join(f"--measured {factor * self.time}s" for factor in (1.1, 1.2, 1.22, 1.24))
         self.assertIn("2 more runs, of which 1 slow", self.stepcast(f"validate job.json {runs}").stdout)
         self.assertIn("24 % above", self.stepcast(f"memory job.json {runs}").stderr)
@@ -243,12 +243,72 @@ class Answers(Case):
 
 
 class ExitCodes(Case):
-    def test_the_ends_of_the_interval_decide(self) -> None:
-        low, high = self.blind["step_time_low_s"], self.blind["step_time_high_s"]
+    def test_the_default_tolerance_decides(self) -> None:
+        low, high = 0.75 * self.time, 1.25 * self.time
         for seconds, condition, code in ((0.999 * high, "outside", 0), (1.001 * high, "slower", 8),
                                          (1.001 * high, "faster", 0), (1.001 * low, "outside", 0),
                                          (0.999 * low, "slower,faster", 8), (0.999 * low, "slower", 0)):
             self.stepcast(f"predict job.json --measured {seconds}s --fail-if {condition}", code)
+
+    def test_every_form_of_the_answer_starts_with_the_result(self) -> None:
+        for factor, condition, code, opening in ((1.1, "slower", 0, "As predicted"), (1.2, "slower", 0, "Passes"),
+                                                 (1.3, "slower", 8, "Slower"), (3, "faster", 0, "Passes")):
+            run = f"--measured {factor * self.time}s --fail-if {condition}"
+            self.write("runs/a.json", {**JOB, "measured": {"step_time": f"{factor * self.time} s"}})
+            for line in (f"predict job.json {run}", f"validate job.json {run} --rows",
+                         f"predict job.json {run} --slow 'gpu 0 = 1.1'", f"validate runs --fail-if {condition}",
+                         f"predict job.json --gpus 32 {run.replace('measured ', 'measured job.json+')}"):
+                with self.subTest(line):
+                    self.assertRegex(self.stepcast(line, code).stdout, "^" + opening)
+                    check = json.loads(self.stepcast(line + " --json", code).stdout)["check"]
+                    self.assertEqual((check["passed"], check["headline"][:len(opening)]), (code == 0, opening))
+
+    def test_two_readings_with_different_results_are_a_question(self) -> None:
+        check = "validate job.json --measured loop.log --fail-if"
+        # The job accumulates 4 microbatches, so a counter of those makes the step 4 times as long.
+        self.write("loop.log", loop_log(30 * [self.time], "step"))
+        self.assertIn("it fails: --measured-as microbatches", self.stepcast(f"{check} slower", 3).stderr)
+        for options, code in (("slower --measured-as steps", 0), ("slower --measured-as microbatches", 8),
+                              ("faster", 0)):
+            self.stepcast(f"{check} {options}", code)
+        self.write("loop.log", "".join(f"global_step {step} loss 3.1 step_time {self.time:.4f}s time "
+                                       f"{2 * self.time:.4f}s\n" for step in range(1, 31)))
+        self.assertIn("fails: --measured-as time=s/", self.stepcast(f"{check} slower", 3).stderr)
+        self.stepcast(f"{check} slower --measured-as step_time", 0)
+
+    def test_lines_without_a_counter_that_are_far_too_slow_are_a_question(self) -> None:
+        self.write("loop.log", 30 * f"loss 3.1 batch_time {100 * self.time:.2f}s\n")
+        self.assertIn("no step counter", self.stepcast("predict job.json --measured loop.log", 3).stderr)
+        self.stepcast("predict job.json --measured loop.log --measured-as batch_time=s/step")
+
+    def test_a_check_compares_with_the_baseline_and_says_so(self) -> None:
+        good = round(1.4 * self.time, 3)
+        self.stepcast(f"predict job.json --measured {good}s -o stored.json")
+        self.write("stated.json", {**JOB, "measured": {"step_time": f"{good} s"}})
+        for baseline in ("stored.json", "stated.json"):
+            check = f"validate {baseline} --fail-if slower --tolerance 3% --verbose --measured"
+            self.assertRegex(self.stepcast(f"{check} {1.02 * good}s").stdout, "^As the baseline")
+            answer = self.stepcast(f"{check} {1.04 * good}s", 8).stdout
+            self.assertRegex(answer, "(?s)^Slower than the baseline: .* 4 % above the baseline.*since the baseline")
+            self.assertNotRegex(answer, "no fault|Nothing needs")
+            run = json.loads(self.stepcast(f"{check} {1.04 * good}s --json", 8).stdout)["verdicts"][0]
+            self.assertEqual((run["time"]["against"], round(run["time"]["ratio"], 4), run["no_fault"]),
+                             ("baseline", 1.04, None))
+
+    def test_no_output_quotes_other_text_of_a_log(self) -> None:
+        step = f"{1000 * self.time:.1f} ms/step"
+        for line in (f"step @ loss 3.1 {step} token=hf_SECRET", f"token=hf_SECRET step @ key=SECRET mse nan {step}",
+                     "step @ loss 3.1 Bearer SECRET12345 time 11.5s", "token: SECRETSECRET step @ loss 3.1",
+                     f"step @ loss 3.1 token=secret {step}", f"step @ loss 3.1 token: hf_aSECRETbcdEFGhij {step}"):
+            self.write("a.log", "".join(line.replace("@", str(10 * i)) + "\n" for i in range(1, 31)) +
+                       "RuntimeError: token=hf_SECRET\n" * ("ms/step token" in line))
+            for options in ("--verbose", "--json", "--fail-if slower"):
+                run = subprocess.run([STEPCAST, *f"predict job.json --measured a.log --report r.html -o s.json "
+                                                 f"{options}".split()],
+                                     capture_output=True, text=True, cwd=self.folder, check=False)
+                written = "".join(path.read_text() for path in self.folder.iterdir() if path.name != "a.log")
+                self.assertIn("a.log", run.stdout + run.stderr)
+                self.assertNotIn("secret", (run.stdout + run.stderr + written).lower(), line)
 
     def test_a_baseline_finds_a_regression_inside_the_interval(self) -> None:
         good = 1.15 * self.time
@@ -259,7 +319,8 @@ class ExitCodes(Case):
     def test_a_new_run_replaces_the_one_in_the_scenario(self) -> None:
         self.write("slow.json", {**JOB, "measured": {"step_time": f"{2 * self.time} s"}})
         self.stepcast("predict slow.json --fail-if slower", 8)
-        self.assertRegex(self.stepcast(f"predict slow.json --measured {self.time}s --fail-if slower").stdout, "^As")
+        self.assertRegex(self.stepcast(f"predict slow.json --measured {self.time}s").stdout, "^As predicted")
+        self.stepcast(f"predict slow.json --measured {self.time}s --fail-if slower")
 
     def test_a_failed_run_does_not_replace_the_baseline(self) -> None:
         self.stepcast(f"predict job.json --measured {self.time}s --fail-if slower -o baseline.json")
@@ -276,7 +337,7 @@ class ExitCodes(Case):
         self.stepcast(f"predict job.json --measured '{good}GiB allocated' -o baseline.json")
         check = "validate baseline.json --fail-if more-memory --tolerance 5% --measured"
         self.stepcast(f"{check} '{good}GiB allocated'")
-        self.assertIn("fails the check", self.stepcast(f"{check} '{1.055 * good}GiB allocated'", 8).stdout)
+        self.assertIn("than the baseline", self.stepcast(f"{check} '{1.055 * good}GiB allocated'", 8).stdout)
 
     def test_stalls_fail_by_their_total_time(self) -> None:
         self.write("many.log", loop_log(50 * (3 * [self.time] + [9 * self.time])))
@@ -289,12 +350,13 @@ class ExitCodes(Case):
             self.write("one.log", loop_log(99 * [self.time] + [stall * self.time] + 99 * [self.time]))
             self.stepcast("validate job.json --measured one.log --fail-if slower", code)
 
-    def test_a_pass_warns_if_the_log_does_not_show_the_end(self) -> None:
-        for total, reasons in (("/30", []), ("/90", ["stops at step 30 of 90"]),
-                               ("", ["states no total of steps for the whole run"])):
+    def test_a_log_must_reach_its_total_unless_it_is_partial(self) -> None:
+        check = "validate job.json --measured loop.log --fail-if slower"
+        for total, code, message in (("/30", 0, "^$"), ("/90", 8, "stops at step 30 of 90.* --measured-as partial"),
+                                     (" epoch 1/3", 8, "stops in epoch 1 of 3"), ("", 0, "states no total")):
             self.write("loop.log", loop_log(30 * [self.time]).replace(" | loss", total + " | loss"))
-            notes = " ".join(self.stepcast("validate job.json --measured loop.log --fail-if slower").stderr.split())
-            self.assertEqual(re.findall("the log ([^,]*), so it does not show", notes), reasons)
+            self.assertRegex(" ".join(self.stepcast(check, code).stderr.split()), message)
+            self.assertEqual(self.stepcast(check + " --measured-as partial").stderr, "")
 
     def test_a_log_can_be_piped(self) -> None:
         for name, ending, code in (("-", "", 0), ("job.json+-", "", 0), ("<(cat)", "Killed\n", 8)):
@@ -347,17 +409,17 @@ class ExitCodes(Case):
                 self.assertIn(name, run.stderr + run.stdout)
 
     def test_a_log_that_ends_in_an_error_fails(self) -> None:
-        for error, headline in (("torch.OutOfMemoryError: CUDA out of memory.", "More memory"),
+        for error, headline in (("torch.OutOfMemoryError: CUDA out of memory.", "it ran out of memory"),
                                 ("RuntimeError: NCCL communicator was aborted", "fails the check")):
             self.write("loop.log", loop_log(30 * [self.time]) + f"Traceback (most recent call last):\n{error}\n")
             self.assertIn(headline, self.stepcast("validate job.json --measured loop.log --fail-if slower", 8).stdout)
 
-    def test_a_loss_that_stays_null_leaves_the_run_unchecked(self) -> None:
+    def test_a_doubt_fails_a_check_but_a_certain_failure_comes_first(self) -> None:
         self.write("loop.log", "".join(
-            json.dumps({"step": step, "loss": 3.1 if step <= 20 else None, "step_time_s": self.time}) + "\n"
+            json.dumps({"step": step, "loss": 3.1 if step < 30 else None, "step_time_s": self.time}) + "\n"
             for step in range(1, 31)))
         self.assertRegex(self.stepcast("predict job.json --measured loop.log").stdout, "^loop.log may have failed")
-        self.assertIn("stays null", self.stepcast("validate job.json --measured loop.log --fail-if slower", 8).stderr)
+        self.assertIn("not finite", self.stepcast("validate job.json --measured loop.log --fail-if slower", 8).stderr)
         self.write("crash.log", loop_log(30 * [0.99 * self.time]) + "RuntimeError: bad shape\n")
         both = "predict job.json --measured loop.log --measured crash.log"
         self.assertRegex(self.stepcast(both).stdout, "^crash.log has failed")

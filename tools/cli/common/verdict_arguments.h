@@ -3,7 +3,6 @@
 
 #include <span>
 #include <string>
-#include <utility>
 #include <vector>
 
 #include "sim/apps/judge/verdict/assessment.h"
@@ -14,9 +13,6 @@ namespace stepcast::cli {
 /// The exit code of a command that has answered, but whose measured run fails --fail-if.
 inline constexpr int kFailedVerdict = 8;
 
-/// The name of a run and its verdict, which is missing if the run could not be read.
-using NamedVerdict = std::pair<std::string, std::optional<Verdict>>;
-
 class VerdictArguments {
  public:
   /// Declares --fail-if and --tolerance.
@@ -25,20 +21,21 @@ class VerdictArguments {
   /// Throws Error(kUsage) for an invalid --tolerance.
   Acceptance acceptance() const;
 
-  /// Calls assess() and shows its progress. Returns nothing if `runs` is null. With --fail-if, a
-  /// run about which `notes` raise doubts gets that doubt as its failure.
+  /// Calls assessments_of(). With --fail-if, a run fails if `notes` report it as contradictory or
+  /// not wholly read. `runs` may be null.
+  std::vector<Assessment> checked(const MeasuredRuns* runs, std::span<const Note> notes) const;
+  /// Returns checked() with the likely causes, and shows the progress of their ranking.
   std::vector<Assessment> assessed(const MeasuredRuns* runs, const Library& library,
                                    std::span<const Note> notes = {}) const;
-
-  /// These print each failure on standard error, and return the command's exit code. They throw
-  /// Error(kUsage) if --fail-if has no measurement to check, because such a check could never fail.
-  int exit_code(std::span<const NamedVerdict> verdicts) const;
-  /// A run that `notes` report as contradictory or not wholly read fails too.
-  int exit_code(std::span<const Assessment> assessments, std::span<const Note> notes = {}) const;
 
  private:
   std::vector<std::string> conditions_;
   std::string tolerance_;
 };
+
+/// These print each failure on standard error, and return the command's exit code, which is 0
+/// without a check.
+int exit_code_of(const std::optional<Judgement>& judgement);
+int exit_code_of(std::span<const Assessment> assessments);
 
 }  // namespace stepcast::cli

@@ -62,8 +62,7 @@ void add_causes(Page& page, const Diagnosis& diagnosis) {
 }  // namespace
 
 std::string diagnosis_page(const Diagnosis& diagnosis) {
-  Page page(diagnosis.verdict ? verdict_headline(*diagnosis.verdict)
-                              : "Where a real step loses time");
+  Page page(diagnosis.verdict ? diagnosis_title(diagnosis) : "Where a real step loses time");
   page.paragraph(subject_text(diagnosis));
   std::vector<Card> cards = {{"measured step", to_text(diagnosis.measured.step_time), ""}};
   NamedSplits steps = {{"measured", diagnosis.measured}};

@@ -28,6 +28,7 @@ struct Diagnosis {
   /// The measured step against the predicted one and its interval. It is set with `predicted`,
   /// but has no time if the trace is of another device, world size or kind of step.
   std::optional<Verdict> verdict;
+  std::optional<Judgement> judgement;  ///< the result of a check of `verdict`
   /// The components of the step, by decreasing difference from the prediction. Without a
   /// prediction, they are ordered by decreasing measured time.
   std::vector<SplitPart> parts;

@@ -58,6 +58,7 @@ void write_split(JsonWriter& json, const StepSplit& split) {
 }
 
 void write_prediction(JsonWriter& json, const Diagnosis& diagnosis) {
+  if (diagnosis.judgement) write_judgement(json, *diagnosis.judgement);
   json.key("verdicts");
   json.begin_array();
   if (diagnosis.verdict->time) {
@@ -131,7 +132,7 @@ std::string judged_step_text(const Diagnosis& diagnosis) {
   if (!diagnosis.verdict || !diagnosis.verdict->time) return "";
   const JudgedValue& time = *diagnosis.verdict->time;
   std::string text = "Under the profiler, a step takes " + time_verdict_text(time) + ".";
-  if (Seconds(time.predicted) != diagnosis.predicted->step_time)
+  if (!time.is_of_baseline && Seconds(time.predicted) != diagnosis.predicted->step_time)
     text += " The prediction is the simulated step below, corrected by its errors on other runs.";
   return text;
 }
@@ -156,9 +157,14 @@ std::string headline(const Cause& cause, const Diagnosis& diagnosis) {
          percent_text(cause.cost, diagnosis.measured.step_time);
 }
 
+std::string diagnosis_title(const Diagnosis& diagnosis) {
+  if (diagnosis.judgement) return diagnosis.judgement->headline;
+  return diagnosis.verdict ? verdict_headline(*diagnosis.verdict) : "";
+}
+
 std::string diagnosis_text(const Diagnosis& diagnosis) {
   std::string text;
-  if (diagnosis.verdict) text = wrap_text(verdict_headline(*diagnosis.verdict), 0) + "\n";
+  if (diagnosis.verdict) text = wrap_text(diagnosis_title(diagnosis), 0) + "\n";
   if (const std::string judged = judged_step_text(diagnosis); !judged.empty())
     text += wrap_text(judged, 0) + "\n";
   text += subject_text(diagnosis) + "\n" + wrap_text(shares_text(diagnosis.measured), 0) + "\n" +

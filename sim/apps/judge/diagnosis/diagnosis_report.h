@@ -8,6 +8,8 @@
 
 namespace stepcast {
 
+/// Returns the sentence that heads the answer, or "" if the diagnosis has no verdict.
+std::string diagnosis_title(const Diagnosis& diagnosis);
 std::string diagnosis_text(const Diagnosis& diagnosis);
 /// Returns a document of the schema "stepcast.diagnose/1".
 std::string diagnosis_json(const Diagnosis& diagnosis);

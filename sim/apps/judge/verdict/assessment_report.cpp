@@ -67,10 +67,10 @@ void add_reading_lines(Document& document, const MeasuredRun& run) {
 /// Fits a comparison on one line, below a headline that has its ratio. `kind` describes the
 /// measured value.
 std::string interval_line(const JudgedValue& value, const ShownUnit& unit, std::string_view kind) {
-  return std::string(value.outcome() == Outcome::kInside ? "inside" : "outside") +
-         " the 90 % interval of " + unit.range(value.low, value.high) + ": " +
+  return std::string(value.outcome() == Outcome::kInside ? "inside " : "outside ") +
+         range_name(value) + " of " + unit.range(value.low, value.high) + ": " +
          unit.number(value.measured) + " " + std::string(kind) + ", " +
-         unit.number(value.predicted) + " predicted";
+         unit.number(value.predicted) + (value.is_of_baseline ? " in the baseline" : " predicted");
 }
 
 std::string memory_line(const Verdict& verdict) {
@@ -90,33 +90,23 @@ std::string sustained_text(const Assessment& assessment) {
                                          : "That is the time of the last steps.";
 }
 
-/// Returns the first of `all` that `has_failed`, or null. Certain failures come first.
-const Assessment* first_failed(std::span<const Assessment> all, const auto& has_failed) {
+/// Returns the first failure that a log shows as a sentence, or "". Certain failures come first.
+std::string logged_failure_text(std::span<const Assessment> all) {
   for (const bool is_in_doubt : {false, true})
     for (const Assessment& one : all)
-      if (has_failed(one) && one.run->times.is_failure_in_doubt == is_in_doubt) return &one;
-  return nullptr;
+      if (const RunTimes& times = one.run->times;
+          !times.failure.empty() && times.is_failure_in_doubt == is_in_doubt)
+        return one.run->name + (is_in_doubt ? " may have failed: " : " has failed: ") +
+               times.failure + ".";
+  return "";
 }
 
-/// Returns the failure of a check, or else one that a log shows, as a sentence, or "".
-std::string first_failure_text(std::span<const Assessment> all) {
-  const auto fails_check = [](const Assessment& one) { return !one.failure.empty(); };
-  if (const Assessment* const one = first_failed(all, fails_check))
-    return one->run->name + " fails the check: " + one->failure + ".";
-  const auto logs_failure = [](const Assessment& one) { return !one.run->times.failure.empty(); };
-  const Assessment* const one = first_failed(all, logs_failure);
-  if (one == nullptr || all.front().decisive_verdict().out_of_memory) return "";
-  const RunTimes& times = one->run->times;
-  return one->run->name + (times.is_failure_in_doubt ? " may have failed: " : " has failed: ") +
-         times.failure + ".";
-}
-
-void add_verdict_title(Document& document, std::span<const Assessment> all) {
+std::string verdict_title(std::span<const Assessment> all) {
+  if (const std::optional<Judgement>& judgement = all.front().judgement) return judgement->headline;
   const Verdict& verdict = all.front().decisive_verdict();
-  // A tolerance or another run can fail a check that the interval of this run would pass.
-  const std::string failure = verdict.is_inside() ? first_failure_text(all) : "";
-  document.title(failure.empty() ? verdict_headline(verdict) : failure);
-  document.subtitle(sustained_text(all.front()));
+  const std::string failure =
+      verdict.is_inside() && !verdict.out_of_memory ? logged_failure_text(all) : "";
+  return failure.empty() ? verdict_headline(verdict) : failure;
 }
 
 /// The cost of a slow run, compared with its prediction.
@@ -154,7 +144,9 @@ std::string lost_gpus_text(const SlowRunLoss& loss, const MeasuredRun& run) {
 std::string slow_run_text(const SlowRunLoss& loss, const MeasuredRun& run) {
   std::string text = lost_gpus_text(loss, run);
   // Published runs are on GPUs, and are predicted without a baseline of their own.
-  if (runs_on_cpus(run.scenario) || run.report.evidence.own_runs > 0) return text;
+  if (runs_on_cpus(run.scenario) || run.report.evidence.own_runs > 0 ||
+      run.baseline.step_time > Seconds(0))
+    return text;
   return text + "; " +
          (loss.published_share < 0.01 ? "<1" : printed("%.0f", 100 * loss.published_share)) +
          " % of published runs lose as much";
@@ -178,7 +170,8 @@ void add_verdict_lines(Document& document, const Assessment& assessment) {
     document.line("warning",
                   "the job is predicted not to fit, so the measured run may have had a "
                   "setting that saves memory");
-  if (const auto stored = std::ssize(run.scenario.software.measured_runs); stored > 0)
+  if (const auto stored = std::ssize(run.scenario.software.measured_runs);
+      stored > 0 && !verdict.time.value_or(JudgedValue()).is_of_baseline)
     document.line("baseline", "the prediction includes " + counted(stored, "run") +
                                   " that its stack has stored");
 }
@@ -272,7 +265,8 @@ Document verdict_document(std::span<const Assessment> all, Detail detail,
   const Assessment& first = all.front();
   const MeasuredRun& run = *first.run;
   Document document(detail);
-  add_verdict_title(document, all);
+  document.title(verdict_title(all));
+  document.subtitle(sustained_text(first));
   document.gap();
   add_verdict_lines(document, first);
   document.figure("steps");
@@ -336,11 +330,14 @@ std::vector<std::string> verdict_sentences(std::span<const Assessment> all, Deta
   if (const auto loss = slow_run_loss(all.front()); loss && !all.front().run->is_probe)
     sentences.insert(sentences.begin() + 1, "That run is slower than predicted, and loses " +
                                                 lost_gpus_text(*loss, *all.front().run) + ".");
+  if (const auto& judgement = all.front().judgement)
+    sentences.insert(sentences.begin(), judgement->headline);
   return sentences;
 }
 
 void write_assessments(JsonWriter& json, std::span<const Assessment> all) {
   if (all.empty()) return;
+  if (const auto& judgement = all.front().judgement) write_judgement(json, *judgement);
   json.key("verdicts");
   json.begin_array();
   for (const Assessment& one : all) {

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "sim/apps/interop/timings/run_times.h"
+#include "sim/apps/judge/verdict/acceptance.h"
 #include "sim/apps/judge/verdict/causes/measured_split.h"
 #include "sim/report/verdict.h"
 
@@ -26,6 +27,7 @@ struct MeasuredRun {
   bool is_imported = false;
   /// Whether this is an imported run of another job that has the asked job's GPUs and batch.
   bool resembles_job = false;
+  Baseline baseline = {};  ///< takes the place of the prediction in a check
 
   Verdict verdict() const {
     return verdict_of(scenario.published, report, scenario.software.measured_runs);

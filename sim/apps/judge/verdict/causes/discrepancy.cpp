@@ -21,7 +21,8 @@ double chance_of_fitting(const StepState& state) {
 
 }  // namespace
 
-Discrepancy::Discrepancy(const MeasuredRun& run) : run_(run), verdict_(run.verdict()) {
+Discrepancy::Discrepancy(const MeasuredRun& run, const Verdict& checked)
+    : run_(run), verdict_(run.verdict()), is_beyond_limits_(!checked.is_as_predicted()) {
   const Published& measured = run.scenario.published;
   std::int64_t first_step = 0;
   if (verdict_.time) {
@@ -34,9 +35,14 @@ Discrepancy::Discrepancy(const MeasuredRun& run) : run_(run), verdict_(run.verdi
       first_step = slowdown->step;
     }
   }
-  const bool time_differs = before_ || verdict_.stated_time_outcome() != Outcome::kInside;
+  const Verdict& stated = checked.time || checked.memory ? checked : verdict_;
+  const bool time_differs = before_ || stated.stated_time_outcome() != Outcome::kInside;
   is_about_memory_ =
-      !verdict_.time || verdict_.out_of_memory || (!time_differs && !verdict_.is_inside());
+      !verdict_.time || verdict_.out_of_memory || (!time_differs && !stated.is_inside());
+  const std::optional<JudgedValue>& limited = is_about_memory_ ? checked.memory : checked.time;
+  is_since_baseline_ = is_beyond_limits_ && !before_ && limited && limited->is_of_baseline;
+  if (is_since_baseline_ && is_about_memory_) verdict_.memory->predicted = limited->predicted;
+  if (is_since_baseline_ && !is_about_memory_) before_ = Seconds(limited->predicted);
 
   constexpr std::int64_t kFewestReports = 8;
   std::vector<double> times, steps;
@@ -75,10 +81,12 @@ double Discrepancy::ratio_under(const Hypothesis& hypothesis, const StepState& h
 double Discrepancy::relevance_of(const CauseKind& cause, const CauseForm& form) const {
   // Severities above 1 add time or memory, and those below 1 save it.
   if (is_outside() && (form.severities.points.back().factor - 1) * (ratio() - 1) < 0) return 0;
+  // An error of the prediction is the same in the baseline.
+  if (is_since_baseline_ && cause.scope == CauseScope::kPrediction) return 0;
   // A severity that is shown as a rate changes only a speed.
   if (is_about_memory_) return form.shown == CauseForm::Shown::kFactor ? 1 : 0;
   if (cause.is_of_memory) return 0;
-  if (!before_) return 1;
+  if (!before_ || is_since_baseline_) return 1;
   // Settings seldom change during a run, as in a batch size ramp, and the prediction never does.
   constexpr double kSettingChanges = 0.03;
   if (cause.scope == CauseScope::kPrediction) return 0;
@@ -130,7 +138,7 @@ void Discrepancy::add_log_readings(std::vector<SymptomReading>& readings) const 
   };
   if (spread_ && verdict_.time) add(symptoms::kSpread, *spread_);
   // The log's other figures are means over the whole run, and do not describe its slow part.
-  if (before_) return;
+  if (before_ && !is_since_baseline_) return;
   if (times.data_wait && verdict_.time)
     add(symptoms::kDataWait, std::min(*times.data_wait / step_, 1.0));
   if (times.samples_per_step > 0 && facts.samples > 0)

@@ -12,16 +12,18 @@ namespace stepcast {
 
 class Discrepancy {
  public:
-  /// `run` must outlive this object, and have a verdict on its time or its memory.
-  explicit Discrepancy(const MeasuredRun& run);
+  /// `run` must outlive this object, and have a verdict on its time or its memory. `checked` is its
+  /// verdict in a check, or empty.
+  Discrepancy(const MeasuredRun& run, const Verdict& checked);
 
   /// Returns the step time, after the slowdown if one begins midway; 0 if the run was not timed.
   Seconds step() const { return step_; }
-  /// Returns the step time before a slowdown that begins midway.
+  /// Returns the step time before a slowdown that begins midway, or that of the baseline.
   std::optional<Seconds> before() const { return before_; }
   bool is_about_memory() const { return is_about_memory_; }
-  /// Returns whether the run is outside its interval, is slow, or slows down.
-  bool is_outside() const { return before_ || !verdict_.is_as_predicted(); }
+  bool is_since_baseline() const { return is_since_baseline_; }
+  /// Returns whether the run is outside its interval or its limits, is slow, or slows down.
+  bool is_outside() const { return before_ || is_beyond_limits_ || !verdict_.is_as_predicted(); }
   /// Returns the factor to explain, of the time or of the memory.
   double ratio() const;
   /// Returns the factor that a fault must reach to bring the run into its interval.
@@ -51,7 +53,7 @@ class Discrepancy {
   std::optional<Seconds> before_;
   std::optional<double> spread_;
   double steps_per_report_ = 1;
-  bool is_about_memory_ = false;
+  bool is_about_memory_ = false, is_beyond_limits_ = false, is_since_baseline_ = false;
 };
 
 }  // namespace stepcast

@@ -30,10 +30,11 @@ double deviation_of(const SymptomReading& reading, const StepState& state) {
 /// Holds the hypotheses about one run while the evidence is applied to them.
 class CauseInference {
  public:
-  CauseInference(const MeasuredRuns& all, const MeasuredRun& run, const Library& library)
+  CauseInference(const MeasuredRuns& all, const MeasuredRun& run, const Library& library,
+                 const Verdict& checked)
       : all_(all),
         run_(run),
-        discrepancy_(run),
+        discrepancy_(run, checked),
         findings_(read_findings(all.findings, run, discrepancy_.step())),
         table_(cause_table(run, library, discrepancy_.is_outside(),
                            !discrepancy_.is_about_memory() && discrepancy_.ratio() > 1)),
@@ -52,6 +53,8 @@ class CauseInference {
       if (on_work) on_work("simulating a possible cause: " + cause.name);
       for (const CauseForm& form : cause.forms) add_hypotheses(cause, form);
     }
+    // No fault may be able to explain a change from a baseline, such as a smaller peak.
+    if (hypotheses_.empty()) return {};
     // The run's own time and memory decide which hypotheses are worth simulating on other jobs.
     weigh({});
     if (times_) related_ = times_->add_related(all_, hypotheses_);
@@ -190,9 +193,9 @@ class CauseInference {
       least_odds = odds;
       strongest = "does not fit " + name;
     };
-    consider("the healthy start", [&](const Hypothesis& one) {
-      return discrepancy_.relevance_of(*one.cause, *one.form);
-    });
+    consider(
+        discrepancy_.is_since_baseline() ? "the baseline" : "the healthy start",
+        [&](const Hypothesis& one) { return discrepancy_.relevance_of(*one.cause, *one.form); });
     consider(related_.empty() ? "the step time" : "the step times of the runs",
              [&](const Hypothesis& one) { return time_likelihood(one); });
     consider("the run's memory use", [&](const Hypothesis& one) {
@@ -277,6 +280,7 @@ class CauseInference {
                         falls_short || own.empty() ? "" : contradiction_of(own)});
       }
     }
+    ranking.is_since_baseline = discrepancy_.is_since_baseline();
     if (!faultless.empty()) ranking.no_fault = candidate_of(faultless, next);
     std::ranges::stable_sort(ranking.causes, std::greater(), &CauseRanking::Candidate::chance);
     return ranking;
@@ -302,10 +306,11 @@ class CauseInference {
 }  // namespace
 
 CauseRanking rank_causes(const MeasuredRuns& all, std::size_t run, const Library& library,
-                         const std::function<void(const std::string& work)>& on_work) {
+                         const std::function<void(const std::string& work)>& on_work,
+                         const Verdict& checked) {
   const Verdict verdict = all.runs[run].verdict();
   if (!verdict.time && !verdict.memory) return {};
-  return CauseInference(all, all.runs[run], library).rank(on_work);
+  return CauseInference(all, all.runs[run], library, checked).rank(on_work);
 }
 
 }  // namespace stepcast

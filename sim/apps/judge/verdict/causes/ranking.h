@@ -39,8 +39,11 @@ struct CauseRanking {
   };
 
   bool is_about_memory = false;
-  std::vector<Candidate> causes;  ///< the faults of the run, the likeliest first
-  /// The alternative that the prediction is off. It is unset for a slowdown that begins midway.
+  bool is_since_baseline = false;  ///< The causes explain the change from an earlier run.
+  bool fails_check = false;        ///< A check has failed, so no text may call the run faultless.
+  std::vector<Candidate> causes;   ///< the faults of the run, the likeliest first
+  /// The alternative that the prediction is off. It is unset for a slowdown that begins midway,
+  /// and for a change from a baseline.
   std::optional<Candidate> no_fault;
   std::vector<Excluded> ruled_out;  ///< the causes whose `reach` is a bound, and too small
   std::vector<Excluded> unlikely;   ///< the other causes with a negligible chance
@@ -50,8 +53,10 @@ struct CauseRanking {
 };
 
 /// Ranks the causes for `all.runs[run]`, given the other runs and the findings. Calls `on_work`
-/// before each simulated cause. Throws the errors of read_findings().
+/// before each simulated cause. `checked` is the run's verdict in a check, or empty. Throws the
+/// errors of read_findings().
 CauseRanking rank_causes(const MeasuredRuns& all, std::size_t run, const Library& library,
-                         const std::function<void(const std::string& work)>& on_work = {});
+                         const std::function<void(const std::string& work)>& on_work = {},
+                         const Verdict& checked = {});
 
 }  // namespace stepcast

@@ -51,10 +51,11 @@ void add_abridged_line(Document& document, const std::string& label,
 Table candidates_table(const CauseRanking& ranking, bool shows_all) {
   constexpr std::size_t kEssentialRows = 3, kMostRows = 5;
   constexpr double kLeastOptionalChance = 0.08;
-  Table table{
-      .columns = {"chance", text_column(ranking.is_about_memory ? "likely cause of the memory use"
+  Table table{.columns = {"chance",
+                          text_column(ranking.is_since_baseline ? "likely cause since the baseline"
+                                      : ranking.is_about_memory ? "likely cause of the memory use"
                                                                 : "likely cause")},
-      .notes_title = "what to check"};
+              .notes_title = "what to check"};
   if (ranking.next_measurement)
     table.columns.push_back(text_column("the next measurement would show"));
   for (const CauseRanking::Candidate& cause : ranking.causes) {
@@ -114,11 +115,14 @@ void add_causes(Document& document, const CauseRanking& ranking) {
   if (!likeliest) return;
   const bool shows_all = document.shows(Detail::kVerbose);
   const bool is_fault = likeliest == ranking.causes.data();
-  if (!is_fault) document.line("likeliest", "no fault: " + candidate_text(*likeliest));
+  if (!is_fault)
+    document.line("likeliest",
+                  (ranking.fails_check ? "" : "no fault: ") + candidate_text(*likeliest));
   if (!ranking.causes.empty()) document.table(candidates_table(ranking, shows_all));
-  if (is_fault && ranking.no_fault) document.line("or no fault", candidate_text(*ranking.no_fault));
+  if (is_fault && ranking.no_fault)
+    document.line(ranking.fails_check ? "or" : "or no fault", candidate_text(*ranking.no_fault));
   if (shows_all && ranking.no_fault && (is_fault || ranking.next_measurement))
-    document.line("if no fault", ranking.no_fault->fix);
+    document.line(ranking.fails_check ? "otherwise" : "if no fault", ranking.no_fault->fix);
   shows_all ? add_full_evidence(document, ranking) : add_brief_evidence(document, ranking);
   if (const auto& next = ranking.next_measurement) {
     document.line("measure next", next->instruction);
