@@ -147,6 +147,16 @@ void resolve_traced_job(DiagnoseArguments& arguments, const Options& options) {
   arguments.topology = job.cluster().changed_topology(options, arguments.topology, gpus);
 }
 
+void check_traced_step(const Acceptance& acceptance, const Scenario& scenario, const Report& report,
+                       Diagnosis& diagnosis) {
+  Baseline baseline = stored_baseline(scenario, report);
+  if (scenario.published.is_own) baseline.add({scenario.published.step_time});
+  const CheckedVerdict traced{ranks_text({diagnosis.measured.rank}),
+                              acceptance.applied_to(*diagnosis.verdict, baseline)};
+  diagnosis.verdict = traced.verdict;
+  diagnosis.judgement = judge(std::span(&traced, 1), acceptance);
+}
+
 int diagnose_command(const DiagnoseArguments& arguments) {
   if (!arguments.profile_file.empty() && arguments.scenario.empty() && arguments.topology.empty())
     throw Error(ErrorKind::kUsage,
@@ -171,9 +181,9 @@ int diagnose_command(const DiagnoseArguments& arguments) {
   if (!arguments.profile_file.empty() || !arguments.stack_file.empty())
     require_traced_device(run, *hardware);
   if (scenario) prediction = predict(*scenario);
-  const Diagnosis diagnosis = diagnose(run, {.rank = arguments.rank,
-                                             .hardware = hardware ? &*hardware : nullptr,
-                                             .prediction = prediction ? &*prediction : nullptr});
+  Diagnosis diagnosis = diagnose(run, {.rank = arguments.rank,
+                                       .hardware = hardware ? &*hardware : nullptr,
+                                       .prediction = prediction ? &*prediction : nullptr});
   activity.reset();
   // Some drivers name no chip, and a mixed cluster has several.
   const bool names_chip = diagnosis.device.find_first_of("0123456789") != std::string::npos;
@@ -186,6 +196,8 @@ int diagnose_command(const DiagnoseArguments& arguments) {
         other_step + " single_process no_gpu_kernels other_form_factor other_device");
   if (!arguments.stack_file.empty())
     require_comparable_step(diagnosis, "--write-stack", other_step);
+  if (arguments.verdict.is_given())
+    check_traced_step(arguments.verdict.acceptance(), *scenario, prediction->report, diagnosis);
 
   if (!arguments.points_file.empty()) write_points(run, arguments.points_file);
   if (!arguments.profile_file.empty()) {
@@ -196,10 +208,7 @@ int diagnose_command(const DiagnoseArguments& arguments) {
   if (!arguments.stack_file.empty()) write_stack(arguments, run, *scenario, find_library());
   if (!arguments.page.empty()) write_output(arguments.page, diagnosis_page(diagnosis));
   print(arguments.json ? diagnosis_json(diagnosis) : diagnosis_text(diagnosis));
-  publish_outputs();
-  if (!diagnosis.verdict) return 0;
-  const NamedVerdict traced(ranks_text({diagnosis.measured.rank}), *diagnosis.verdict);
-  return arguments.verdict.exit_code(std::span(&traced, 1));
+  return exit_code_of(diagnosis.judgement);
 }
 
 }  // namespace

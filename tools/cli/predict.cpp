@@ -243,7 +243,7 @@ int predict_step(const PredictArguments& arguments, const Workload& workload,
       is_about_run(shown) ? add_what_is_better(runs, source.notes, &arguments.scenario)
                           : plan_gap_aloud(arguments, workload, report);
   if (gap && !is_about_run(shown)) more.emplace_back("faster plan", plan_gap_text(*gap));
-  const int code = arguments.verdict.exit_code(runs, source.notes.all());
+  const int code = exit_code_of(runs);
   const OutputArguments outputs = outputs_after_check(arguments, code);
   outputs.write_step(prediction);
   const std::string unsaved = arguments.flag_outside_scenario();
@@ -275,6 +275,8 @@ int predict_step(const PredictArguments& arguments, const Workload& workload,
                       }));
   } else {
     if (!remark.empty()) more.emplace_back("snapshot", remark);
+    if (shown.empty() && arguments.verdict.is_given())
+      print(wrap_text(runs.front().judgement->headline, 0));
     print(answer_text(
         step_document(arguments, scenario, report, shown, more, flags, source.has_searched_plan),
         source.notes));
@@ -290,10 +292,8 @@ int predict_rl_step(const PredictArguments& arguments, const Workload& workload,
   const RlScenario scenario = job.rl();
   check_flags(kRlStep, flags);
   const LaunchOptions launch = arguments.launch_options(workload, 0);
-  const auto& measured = workload.source().measured;
   const std::vector<Assessment> runs =
-      measured ? assessments_of(*measured, arguments.verdict.acceptance())
-               : std::vector<Assessment>();
+      arguments.verdict.checked(workload.source().measured.get(), workload.source().notes.all());
   const RlPrediction prediction = predict_rl_with_progress(scenario);
   if (!arguments.ignore_memory) require_fit(scenario, prediction.memory);
   if (!arguments.page.empty())
@@ -307,12 +307,12 @@ int predict_rl_step(const PredictArguments& arguments, const Workload& workload,
     add_next_command(document, "Find faster settings", job_command("search", flags, false),
                      more_of_a_step());
     std::string verdicts;
-    if (flags.is_given("--measured"))
+    if (flags.is_given("--measured") || arguments.verdict.is_given())
       for (const std::string& sentence : verdict_sentences(runs, arguments.detail()))
         verdicts += wrap_text(sentence, 0);
     print(verdicts + answer_text(document, workload.source().notes));
   }
-  const int code = arguments.verdict.exit_code(runs, workload.source().notes.all());
+  const int code = exit_code_of(runs);
   outputs_after_check(arguments, code).save(job, launch);
   return code;
 }

@@ -142,11 +142,13 @@ Validation validation_of_runs(const MeasuredRuns& all, const ValidateOptions& op
   return sum_up("scenarios", std::move(answers), options.by);
 }
 
-int exit_code_of_rows(const ValidateArguments& arguments, const Validation& validation) {
-  std::vector<NamedVerdict> verdicts;
+Judgement judgement_of_rows(const Validation& validation, const Acceptance& acceptance) {
+  std::vector<CheckedVerdict> rows;
   for (const RowAnswer& row : validation.answers)
-    if (row.verdict || !row.skipped.empty()) verdicts.emplace_back(row.id, row.verdict);
-  return arguments.verdict.exit_code(verdicts);
+    if (row.verdict || !row.skipped.empty())
+      rows.push_back({row.id, acceptance.applied_to(row.verdict.value_or(Verdict())),
+                      row.verdict ? "" : row.skipped});
+  return judge(rows, acceptance);
 }
 
 /// Rejects a job without a run. Stored measurements are those of their own jobs, of which only the
@@ -187,7 +189,9 @@ int validate_command(ValidateArguments& arguments, const Options& options) {
   const ScenarioSource source = judged_source(arguments, library);
   if (arguments.ledger.empty()) require_job_of_log(source);
   std::vector<Assessment> runs =
-      arguments.verdict.assessed(source.measured.get(), library, source.notes.all());
+      source.measured
+          ? arguments.verdict.assessed(source.measured.get(), library, source.notes.all())
+          : std::vector<Assessment>();
   add_what_is_better(runs, source.notes);
   if (runs.empty() && !arguments.page.empty())
     throw Error(ErrorKind::kUsage,
@@ -213,20 +217,26 @@ int validate_command(ValidateArguments& arguments, const Options& options) {
   for (const Note& note : validation.notes)
     std::fprintf(stderr, "%s: %s\n", arguments.ledger.c_str(), note.text.c_str());
   if (!arguments.ledger.empty()) warn_of_mistakes(validation, arguments.ledger);
+  std::optional<Judgement> judgement = runs.empty() ? std::nullopt : runs.front().judgement;
+  if (runs.empty() && arguments.verdict.is_given() && validation.predicted > 0)
+    judgement = judgement_of_rows(validation, arguments.verdict.acceptance());
   if (!arguments.scenarios.empty()) write_scenarios(arguments, validation);
   if (!arguments.page.empty())
     write_output(arguments.page, verdict_page(runs, source.notes.warnings()));
   if (arguments.json)
-    print(to_json(validation, [&](JsonWriter& json) { write_assessments(json, runs); }));
+    print(to_json(validation, [&](JsonWriter& json) {
+      if (runs.empty() && judgement) write_judgement(json, *judgement);
+      write_assessments(json, runs);
+    }));
   else if (shows_table)
-    print(to_table(validation, arguments.rows || arguments.verbose));
+    print((judgement ? wrap_text(judgement->headline, 0) + "\n" : "") +
+          to_table(validation, arguments.rows || arguments.verbose));
   else
     print(answer_text(verdict_document(runs, arguments.verbose ? Detail::kVerbose : Detail::kUsual),
                       source.notes));
   publish_outputs();
   require_predictions(arguments.ledger, validation);
-  return runs.empty() ? exit_code_of_rows(arguments, validation)
-                      : arguments.verdict.exit_code(runs, source.notes.all());
+  return runs.empty() ? exit_code_of(judgement) : exit_code_of(runs);
 }
 
 }  // namespace

@@ -95,8 +95,10 @@ const Option& declare_measured(Options& options, std::vector<std::string>& paths
           .may_repeat()
           .changes_scenario();
   options
-      .add("--measured-as", readings,
-           "how to read a log: a unit such as tokens/s/gpu, or FIELD=UNIT such as dt=ms")
+      .add(
+          "--measured-as", readings,
+          "how to read a log: a unit such as tokens/s/gpu, FIELD=UNIT such as dt=ms, loss=FIELD or "
+          "partial")
       .may_repeat()
       .changes_scenario()
       .needs(measured);

@@ -261,7 +261,7 @@ int live_exit_code(const VerdictArguments& verdict, const LiveRun& run) {
   if (verdict.is_given() && run.assessments.empty())
     throw Error(ErrorKind::kUsage, "--fail-if has no verdict to check: " + run.no_verdict,
                 {"--fail-if"});
-  return verdict.exit_code(run.assessments);
+  return exit_code_of(run.assessments);
 }
 
 /// Prints and writes the results, even those of a failed run, and then throws any failure.

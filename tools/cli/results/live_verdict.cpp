@@ -41,13 +41,15 @@ void add_sharing_warnings(LabeledLines& lines, const LiveRun& run) {
 }  // namespace
 
 Document live_verdict_document(const LiveRun& run, Detail detail) {
-  if (run.assessments.empty() || run.was_too_busy()) {
+  // A check has a result even on a busy machine, and that result must head the answer.
+  if (run.assessments.empty() || (run.was_too_busy() && !run.assessments.front().judgement)) {
     Document document(detail);
     document.title(run.was_too_busy() ? "Not measurable: " + run.comparison->not_measurable + "."
                                       : "No verdict: " + run.no_verdict + ".");
     return document;
   }
   LabeledLines lines;
+  if (run.was_too_busy()) lines.emplace_back("warning", run.comparison->not_measurable);
   if (run.is_compared())
     lines.emplace_back(
         "simulated",
