@@ -104,8 +104,9 @@ std::string logged_failure_text(std::span<const Assessment> all) {
 std::string verdict_title(std::span<const Assessment> all) {
   if (const std::optional<Judgement>& judgement = all.front().judgement) return judgement->headline;
   const Verdict& verdict = all.front().decisive_verdict();
-  const std::string failure =
-      verdict.is_inside() && !verdict.out_of_memory ? logged_failure_text(all) : "";
+  const std::string failure = verdict.time_outcome() == Outcome::kInside && !verdict.out_of_memory
+                                  ? logged_failure_text(all)
+                                  : "";
   return failure.empty() ? verdict_headline(verdict) : failure;
 }
 
