@@ -2,6 +2,7 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <tuple>
 #include <utility>
 
 #include "sim/apps/interop/timings/log_text.h"
@@ -117,6 +118,50 @@ TEST(FieldHealth, NoOtherRankSummaryOrOrderHidesADivergence) {
     EXPECT_EQ(warning_codes(measured_text(log)), "loss_not_finite") << log.substr(0, 200);
 }
 
+TEST(FieldHealth, ANanOfAnyRankCountsForItsStepWhateverTheLabelAndTheOrder) {
+  const std::string good = "rank 0 step $n(1) step_time 2.0s loss 3.1",
+                    bad = "rank 1 step $n(1) step_time 2.0s loss @";
+  for (const std::string& ranks : {good + '\n' + bad, bad + '\n' + good}) {
+    const std::string start =
+        reports_with(ranks, "3.1", 1, 20) + reports_with(ranks, "nan", 21, 25);
+    EXPECT_EQ(warning_codes(measured_text(start)), "loss_not_finite");
+    EXPECT_EQ(warning_codes(measured_text(start + reports_with(ranks, "3.1", 26, 30))),
+              "recovered_value");
+  }
+}
+
+TEST(FieldHealth, TheLastStepOfEachEpochIsAnotherStep) {
+  const std::string line = "Epoch $n(1)/30\n215/215 - 430s 2s/step - loss: 3.1 - f1: @";
+  const std::string log = reports_with(line, "nan", 1, 2) + reports_with(line, "0.5", 3, 30);
+  EXPECT_EQ(measured_text(log).times.failure, "");
+}
+
+TEST(FieldHealth, AColumnThatEndsEmptyIsInDoubtUnlessItWasSparse) {
+  for (const auto& [period, last, codes] :
+       {std::tuple(1, 20, "loss_missing"), {1, 30, ""}, {8, 30, ""}, {1, 1, ""}, {1, 0, ""}}) {
+    std::string table = "step,mse,step_time_s\n";
+    for (int step = 1; step <= 30; ++step)
+      table +=
+          reports_with("$n(1),@,2.0", step % period == 0 && step <= last ? "3.1" : "", step, step);
+    EXPECT_EQ(warning_codes(measured_text(table)), codes) << period << ' ' << last;
+  }
+}
+
+TEST(FieldHealth, MessagesQuoteOnlyTheWordsThatNameAField) {
+  for (const auto& [label, shown] : {std::pair("| grad norm:", "grad norm"),
+                                     {"token: abc loss", "... loss"},
+                                     {"password hunter2 mse", "... mse"},
+                                     {"Authorization: Bearer abc train loss", "... train loss"}}) {
+    const std::string line = std::string("step $n(1) step_time 2.0s | ") + label + " @";
+    const std::string text = measured_text(reports_with(line, "nan", 1, 30)).notes.back().text;
+    EXPECT_EQ(text.substr(0, text.find(" is not finite")), '"' + std::string(shown) + '"');
+  }
+  const std::string log = expanded_reports("step $n(1) loss 3.1 | token: abc step_time 2.0s\n");
+  EXPECT_EQ(measured_text(log).times.reading, "\"... step_time\" as seconds per step");
+  for (const char* reading : {"abc_step_time=s/step", "field_step_time=s/step"})
+    EXPECT_EQ(warning_codes(measured_text(log, {reading})), "") << reading;
+}
+
 TEST(FieldHealth, MegatronCountsItsNanSteps) {
   const std::string line =
       " iteration $n(1)/ 30 | elapsed time per iteration (ms): 2000.0 | number of nan iterations: "
@@ -134,6 +179,13 @@ TEST(LogEnding, ALogIsComparedWithAnyTotalThatItStates) {
         {expanded_reports("step $n(10)/320" + rest), "stops at step 300 of 320"},
         {"total steps: 300\n" + expanded_reports("step $n(10)" + rest), ""},
         {"total steps: 500\n" + expanded_reports("step $n(10)" + rest), "stops at step 300 of 500"},
+        {expanded_reports("step $n(1,-1)/30" + rest), ""},
+        {expanded_reports("step $n(1)/31" + rest), "stops at step 30 of 31"},
+        {expanded_reports("step $n(1)/30" + rest) + expanded_reports("step $n(1)/30" + rest, 1, 12),
+         "stops at step 12 of 30"},
+        {"max_steps: 30\nschedule_total_steps: 900\n" + expanded_reports("step $n(1)" + rest), ""},
+        {"logging_steps=1, max_train_steps=90\n" + expanded_reports("step $n(1)" + rest),
+         "stops at step 30 of 90"},
         {expanded_reports("iter $n(1) total_steps $n(2048)" + rest), ""},
         {expanded_reports("epoch $e(1)/3 step $b(1)/10" + rest), ""},
         {expanded_reports("epoch $e(1,1)/4 step $b(1)/10" + rest), "stops in epoch 3 of 4"},

@@ -299,7 +299,9 @@ class ExitCodes(Case):
         step = f"{1000 * self.time:.1f} ms/step"
         for line in (f"step @ loss 3.1 {step} token=hf_SECRET", f"token=hf_SECRET step @ key=SECRET mse nan {step}",
                      "step @ loss 3.1 Bearer SECRET12345 time 11.5s", "token: SECRETSECRET step @ loss 3.1",
-                     f"step @ loss 3.1 token=secret {step}", f"step @ loss 3.1 token: hf_aSECRETbcdEFGhij {step}"):
+                     f"step @ loss 3.1 token=secret {step}", f"step @ loss 3.1 token: hf_aSECRETbcdEFGhij {step}",
+                     f"step @ password secret2 mse nan Authorization: Bearer secret {step}",
+                     "token: secret step @ loss 3.1 token: secret step_time 11.5s password secret2 mem 50GiB"):
             self.write("a.log", "".join(line.replace("@", str(10 * i)) + "\n" for i in range(1, 31)) +
                        "RuntimeError: token=hf_SECRET\n" * ("ms/step token" in line))
             for options in ("--verbose", "--json", "--fail-if slower"):
@@ -419,6 +421,8 @@ class ExitCodes(Case):
             json.dumps({"step": step, "loss": 3.1 if step < 30 else None, "step_time_s": self.time}) + "\n"
             for step in range(1, 31)))
         self.assertRegex(self.stepcast("predict job.json --measured loop.log").stdout, "^loop.log may have failed")
+        self.assertRegex(self.stepcast("predict job.json --measured loop.log --measured '9GiB allocated'").stdout,
+                         "^loop.log may have failed")
         self.assertIn("not finite", self.stepcast("validate job.json --measured loop.log --fail-if slower", 8).stderr)
         self.write("crash.log", loop_log(30 * [0.99 * self.time]) + "RuntimeError: bad shape\n")
         both = "predict job.json --measured loop.log --measured crash.log"

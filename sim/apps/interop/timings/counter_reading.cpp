@@ -256,7 +256,7 @@ Counts counts_stated_in(std::span<const StatedReading> readings) {
 std::string counter_name(const RecordSeries& series) {
   if (series.is_bar) return "the progress bar";
   if (!series.counter) return "each line";
-  const std::string& name = series.columns[*series.counter].meaning.name;
+  const std::string& name = series.columns[*series.counter].meaning.shown;
   return name.empty() ? "the counter" : quoted_field(name);
 }
 

@@ -24,15 +24,29 @@ std::uint64_t rank_of_line(std::string_view line) {
 
 }  // namespace
 
-void HealthRecorder::Values::add(LogField::Kind kind, double at_step, std::int64_t line) {
-  // A further record of a step, such as that of its evaluation, has null for what it omits.
-  if (kind == LogField::kNull && at_step == step) return;
+void HealthRecorder::Values::add(LogField::Kind kind, double at_step, double in_epoch,
+                                 std::int64_t line) {
+  const bool is_nan = kind == LogField::kNotFinite || kind == LogField::kInSentence;
   if (kind == LogField::kInSentence && finite == 0) return;
+  if (std::exchange(epoch, in_epoch) != in_epoch || at_step != step) {
+    earlier_gap = gap;
+    earlier_longest_gap = longest_gap;
+    step_has_nan = false;
+  } else if (is_nan && gap == 0) {
+    // A NaN of any rank counts for the step, however the log labels and orders its ranks.
+    gap = earlier_gap;
+    longest_gap = earlier_longest_gap;
+  } else if (!is_nan && (kind != LogField::kNumber || step_has_nan)) {
+    // A further record of a step, such as that of its evaluation, has null for what it omits.
+    return;
+  }
   if (count++ == 0) first_line = line;
   descends &= count == 1 || at_step < step;
   step = at_step;
   last_line = line;
-  has_nan |= kind == LogField::kNotFinite || kind == LogField::kInSentence;
+  has_nan |= is_nan;
+  step_has_nan |= is_nan;
+  has_empty_cells |= kind == LogField::kEmptyCell;
   if (kind != LogField::kNumber) {
     if (gap++ == 0) health.line = line;
     if (finite == 0) first_gap = gap;
@@ -50,7 +64,11 @@ FieldHealth HealthRecorder::Values::judged() const {
   if (is_reversed && last_gap > 0) result.line = first_line;
   // A field that is computed only in some steps has placeholders in between.
   const bool is_sparse = !has_nan || (finite > 1 && count - gap - first_gap >= 2 * finite - 1);
-  if (finite == 0)
+  if (has_empty_cells && !has_nan) {
+    // pandas writes a NaN as an empty cell, but so do tables whose rows have different metrics.
+    if (finite >= kFewestValues && last_gap >= kFewestValues && last_gap > 2 * longest_gap)
+      result.state = FieldHealth::kEndsEmpty;
+  } else if (finite == 0)
     result.state = FieldHealth::kNeverFinite;
   else if (last_gap > (is_sparse && !is_reversed ? longest_gap : 0))
     result.state = last_gap > 1 ? FieldHealth::kDiverged : FieldHealth::kLastNotFinite;
@@ -59,7 +77,7 @@ FieldHealth HealthRecorder::Values::judged() const {
   return result;
 }
 
-void HealthRecorder::add(const LogRecord& record, const LogField* counter) {
+void HealthRecorder::add(const LogRecord& record, const LogField* counter, double epoch) {
   constexpr int kMaxNamesakes = 16;
   if (fields_.size() >= kMaxFollowedFields) {
     std::erase_if(fields_, [](const auto& entry) {
@@ -88,13 +106,18 @@ void HealthRecorder::add(const LogRecord& record, const LogField* counter) {
       while (values->record == records_ && place < kMaxNamesakes) values = values_at(++place);
       if (std::exchange(values->record, records_) == 0) {
         values->label = mixed_key(name, static_cast<std::uint64_t>(place));
-        values->health = {.name = (named != nullptr ? named->name : "value") +
-                                  (place > 1 ? ' ' + std::to_string(place) : ""),
-                          .is_nan_count = counts_nan_steps(*field.meaning)};
+        const std::string number = place > 1 ? ' ' + std::to_string(place) : "";
+        const bool is_count = counts_nan_steps(*field.meaning);
+        values->health = {.name = (named == nullptr ? "value"
+                                   : is_count       ? named->name
+                                                    : named->as_found_in(record.text).shown) +
+                                  number,
+                          .key = name_key((named != nullptr ? named->name : "value") + number),
+                          .is_nan_count = is_count};
       }
       values->add(
           values->health.is_nan_count && field.value > 0 ? LogField::kNotFinite : field.kind,
-          counter != nullptr ? counter->value : NAN, record.line);
+          counter != nullptr ? counter->value : NAN, epoch, record.line);
     }
   has_finite_loss_ |= record.has_finite_loss();
 }
@@ -136,9 +159,8 @@ std::optional<Note> health_warning(std::span<const FieldHealth> fields,
   const FieldHealth* worst = nullptr;
   std::vector<std::string> unseen = losses;
   for (const FieldHealth& field : fields) {
-    const std::string key = losses.empty() ? "" : name_key(field.name);
-    std::erase(unseen, key);
-    if ((losses.empty() || field.is_nan_count || std::ranges::count(losses, key) > 0) &&
+    std::erase(unseen, field.key);
+    if ((losses.empty() || field.is_nan_count || std::ranges::count(losses, field.key) > 0) &&
         (worst == nullptr || order(field) < order(*worst)))
       worst = &field;
   }
@@ -146,8 +168,12 @@ std::optional<Note> health_warning(std::span<const FieldHealth> fields,
     return warning_note(kLossMissing, "--measured-as loss=" + unseen.front() +
                                           " names no field that the log has three times or more");
   if (worst == nullptr || worst->state == FieldHealth::kFinite) return std::nullopt;
-  constexpr std::array kEndings = {"", " for a while, and recovers", " in its last report",
-                                   " in every report", " until the end of the log"};
+  constexpr std::array kEndings = {"",
+                                   " for a while, and recovers",
+                                   ", or missing, until the end of the table",
+                                   " in its last report",
+                                   " in every report",
+                                   " until the end of the log"};
   const std::string line = std::to_string(worst->line);
   std::string text = quoted_field(worst->name) +
                      (worst->is_nan_count ? " is above 0" : " is not finite") +

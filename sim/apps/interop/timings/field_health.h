@@ -16,9 +16,17 @@ inline constexpr std::string_view kLossNotFinite = "loss_not_finite", kLossMissi
 
 struct FieldHealth {
   /// The states are in the order of their severity.
-  enum State : std::uint8_t { kFinite, kRecovered, kLastNotFinite, kNeverFinite, kDiverged };
+  enum State : std::uint8_t {
+    kFinite,
+    kRecovered,
+    kEndsEmpty,
+    kLastNotFinite,
+    kNeverFinite,
+    kDiverged
+  };
 
-  std::string name = {};
+  std::string name = {};  ///< as reports may quote it
+  std::string key = {};   ///< the name_key() of the whole name
   State state = kFinite;
   std::int64_t line = 0;  ///< the first of the latest values that are not finite; 0: a binary file
   bool is_nan_count = false;  ///< The field is the program's own count of steps with a NaN.
@@ -32,8 +40,9 @@ std::optional<Note> health_warning(std::span<const FieldHealth> fields,
 /// Follows the values of each field of each rank, in constant time per value and bounded memory.
 class HealthRecorder {
  public:
-  /// Adds the values of `record`. `counter` is its step counter, or null.
-  void add(const LogRecord& record, const LogField* counter);
+  /// Adds the values of `record`. `counter` is its step counter, or null. `epoch` tells apart
+  /// the records of a counter that starts over.
+  void add(const LogRecord& record, const LogField* counter, double epoch);
   /// Notes that `line` reports a training step. Fields that end before the first are settings.
   void note_step(std::int64_t line) {
     if (first_step_line_ == 0) first_step_line_ = line;
@@ -49,11 +58,15 @@ class HealthRecorder {
     std::uint64_t label = 0;  ///< identifies the rank and the field, in any kind of line
     std::int64_t count = 0, finite = 0, gap = 0, first_gap = 0, longest_gap = 0;
     std::int64_t record = 0, first_line = 0, last_line = 0;
-    double step = NAN;
-    bool has_nan = false;  ///< whether a value was NaN or infinite, and not only null
+    double step = NAN, epoch = 0;
+    /// `gap` and `longest_gap` before the latest step.
+    std::int64_t earlier_gap = 0, earlier_longest_gap = 0;
+    bool has_nan = false;       ///< whether a value was NaN or infinite, and not only null
+    bool step_has_nan = false;  ///< whether a record of the latest step had such a value
+    bool has_empty_cells = false;
     bool descends = true;  ///< whether the input lists the newest step first
 
-    void add(LogField::Kind kind, double at_step, std::int64_t line);
+    void add(LogField::Kind kind, double at_step, double in_epoch, std::int64_t line);
     FieldHealth judged() const;
   };
 

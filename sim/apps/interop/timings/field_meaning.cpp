@@ -1,6 +1,7 @@
 #include "sim/apps/interop/timings/field_meaning.h"
 
 #include <algorithm>
+#include <array>
 #include <utility>
 
 #include "sim/apps/interop/timings/line_cursor.h"
@@ -214,7 +215,55 @@ std::string without_false_units(const std::string& name) {
   return result;
 }
 
+/// Returns whether the reader knows every part of `word`, which therefore is no secret.
+bool is_known_word(const std::string& word) {
+  return std::ranges::all_of(name_words(word), [](const std::string& part) {
+    const FieldMeaning alone = field_meaning(part, "");
+    return alone.role != FieldRole::kOther || alone.is_of_evaluation || part == "per" ||
+           number_of<int>(part) || !unit_named(part).has_other_words ||
+           std::ranges::any_of(std::array{kNeutralWords, kAverageWords, kOtherWorkWords},
+                               [&](std::string_view list) { return is_listed(part, list); });
+  });
+}
+
 }  // namespace
+
+FieldMeaning FieldMeaning::as_found_in(std::string_view line) const {
+  constexpr std::size_t kMaxQualifier = 8;
+  const std::vector<std::string> words = split_at(name, " ");
+  if (words.empty()) return *this;
+  // The scanner may have composed or translated the name, so that the line has only its start.
+  const std::optional<std::string_view> rest = text_after(line, name);
+  const std::size_t at = line.find(rest ? name : words.front());
+  const std::string_view after = rest.value_or("").substr(0, 2);
+  // The name of a table's column is not in its rows, and quotes delimit a key.
+  if (at == std::string_view::npos || after == "\":" || after == "':") return *this;
+  const std::size_t mark = at == 0 ? at : line.find_last_not_of(" \"'", at - 1);
+  const bool follows_key = char_at(line, mark) == '=' ||
+                           (char_at(line, mark) == ':' && !is_ascii_digit(char_at(line, mark - 1)));
+  std::size_t first = words.size();
+  while (first > 0 && is_known_word(words[first - 1])) --first;
+  // The last word is the name, unless it is a key's value or a unit alone gives the meaning.
+  const bool is_name =
+      after.starts_with(':') || after.starts_with('=') ||
+      (words.size() == 1 ? !follows_key
+                         : !has_unit_suffix || !unit.is_speed() ||
+                               field_meaning(words.back(), "").role != FieldRole::kOther);
+  if (first == words.size() && is_name) --first;
+  // One plain word may qualify a name, as in "grad norm".
+  if (first == 1 && words.size() == 2 && !follows_key && words[0].size() <= kMaxQualifier &&
+      std::ranges::all_of(words[0], is_ascii_letter))
+    first = 0;
+  FieldMeaning found = *this;
+  if (first == 0) return found;
+  found.shown = "...";
+  for (const std::string& word : std::span(words).subspan(first)) found.shown += ' ' + word;
+  return found;
+}
+
+std::string FieldMeaning::offered_key() const {
+  return shown == name ? key : name_key("field " + shown);
+}
 
 double take_multiplier(std::string_view& suffix) {
   constexpr std::pair<std::string_view, double> kMultipliers[] = {
@@ -245,7 +294,7 @@ FieldMeaning field_meaning(std::string_view label, std::string_view suffix) {
   const bool is_count = is_listed(suffix, "batch batches steps iters iterations updates epoch");
   meaning.has_unit_suffix =
       suffix == "%" || is_count || (!after.has_other_words && after.measure != Measure::kNone);
-  meaning.name = label.empty() || is_count ? suffix : label;
+  meaning.shown = meaning.name = label.empty() || is_count ? suffix : label;
   meaning.key = name_key(meaning.name);
   meaning.id = std::hash<std::string>()(meaning.key);
   if (!meaning.has_unit_suffix && !suffix.empty()) return meaning;

@@ -43,9 +43,10 @@ struct FieldMeaning {
     kPerStep,   ///< "step_time", "it/s"
   };
 
-  std::string name = {};  ///< the name as logged, or the unit of a number without a name
-  std::string key = {};   ///< the name_key() of `name`
-  std::uint64_t id = 0;   ///< a hash of `key`, but one for all unnamed speeds of steps
+  std::string name = {};   ///< the name as logged, or the unit of a number without a name
+  std::string key = {};    ///< the name_key() of `name`
+  std::string shown = {};  ///< the part of `name` that reports may quote; see as_found_in()
+  std::uint64_t id = 0;    ///< a hash of `key`, but one for all unnamed speeds of steps
   FieldRole role = FieldRole::kOther;
   MeasuredUnit unit = {};
   double multiplier = 1;  ///< the value of a suffix such as the K of "13.4K"
@@ -57,6 +58,16 @@ struct FieldMeaning {
   bool is_peak = false;
   bool is_of_evaluation = false;
   bool has_unit_suffix = false;  ///< A known unit follows the number.
+
+  /// Returns this meaning with `shown` limited to the words that surely name the field in `line`.
+  /// The words before a number may begin with any text, such as a password.
+  FieldMeaning as_found_in(std::string_view line) const;
+  /// Returns the key that messages offer for --measured-as, which has only the words of `shown`.
+  std::string offered_key() const;
+  /// Returns whether `field`, from --measured-as, names this field.
+  bool is_named(std::string_view field) const {
+    return !field.empty() && (field == key || field == offered_key());
+  }
 };
 
 /// The words that make the number before them a number of steps, as a list for is_listed().

@@ -95,7 +95,7 @@ LineSpacing line_spacing(const RecordSeries& series, const LoggedTimes& log, con
   const SeriesTimeline timeline(series, job, {});
   for (std::size_t c = 0; c < series.columns.size() && epochs < 1; ++c)
     if (const double increase = steady_increase(timeline, c); increase > 0) {
-      const std::string& name = series.columns[c].meaning.name;
+      const std::string& name = series.columns[c].meaning.shown;
       return inferred_spacing(
           increase,
           "by the increase of " + (name.empty() ? "a number without a name" : quoted_field(name)));

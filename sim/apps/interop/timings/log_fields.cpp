@@ -137,27 +137,6 @@ bool may_count_losses(std::string_view text, const LogRecord& record) {
 
 bool is_unix_time(double value) { return value > 1e9 && value < 4e9; }
 
-/// Returns `label` from after its last word that is a value or looks like an access token. Reports
-/// quote the names of fields, so a name must not include such text.
-std::string_view without_identifiers(std::string_view label, bool begins_with_value) {
-  constexpr int kMaxDigits = 4, kMaxCapitals = 7;
-  std::size_t begin = 0;
-  int digits = 0, capitals = 0, small = 0;
-  for (std::size_t at = 0; at <= label.size(); ++at) {
-    const char c = char_at(label, at);
-    digits += is_ascii_digit(c) ? 1 : 0;
-    if (is_ascii_letter(c)) ++(c < 'a' ? capitals : small);
-    if (c != ' ' && at < label.size()) continue;
-    // The last word may be a name in capitals, such as "SAMPLES/SEC".
-    if (std::exchange(begins_with_value, false) ||
-        (capitals > kMaxCapitals && (c == ' ' || small > kMaxCapitals)) ||
-        (digits > kMaxDigits && capitals + small > 1))
-      begin = std::min(at + 1, label.size());
-    digits = capitals = small = 0;
-  }
-  return label.substr(begin);
-}
-
 /// Returns the name at the end of `text`, which is the text between two numbers.
 std::string_view label_in(std::string_view text) {
   constexpr std::size_t kMaxLabel = 64;
@@ -179,10 +158,8 @@ std::string_view label_in(std::string_view text) {
     if (kBeforeName.has(c) || c == ']' || static_cast<unsigned char>(c) >= 0x80) break;
     if (c == ' ' && begin > 1 && (text[begin - 2] == ' ' || text[begin - 2] == '-')) break;
   }
-  // The first word of "mode=fast loss" is the value of another key.
-  const bool follows_key = char_at(text, begin - 1) == '=' && is_ascii_letter(char_at(text, begin));
   while (begin < text.size() && !is_ascii_letter(text[begin]) && text[begin] != '_') ++begin;
-  return without_identifiers(text.substr(begin, kMaxLabel), follows_key);
+  return text.substr(begin, kMaxLabel);
 }
 
 /// Returns the interruption of training that `word` mentions, or kTraining.

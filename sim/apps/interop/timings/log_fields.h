@@ -23,7 +23,7 @@ using UncertainDate = std::array<std::uint8_t, 3>;
 struct LogField {
   /// What the log has printed. `value` is NaN unless that is a number. kInSentence is a NaN or an
   /// infinity among words, as in "found inf in the gradients", which need not be a value.
-  enum Kind : std::uint8_t { kNumber, kNotFinite, kNull, kInSentence };
+  enum Kind : std::uint8_t { kNumber, kNotFinite, kNull, kInSentence, kEmptyCell };
 
   const FieldMeaning* meaning = nullptr;  ///< owned by the FieldScanner
   double value = 0;
@@ -52,8 +52,8 @@ inline std::uint64_t mixed_key(std::uint64_t key, std::uint64_t part) {
 /// The fields of one report, and what the words around them say.
 struct LogRecord {
   std::vector<LogField> fields = {};
-  /// The fields that count only for the run's health: those in sentences, and the further ones of
-  /// a very long record.
+  /// The fields that count only for the run's health: those in sentences, empty cells, and the
+  /// further ones of a very long record.
   std::vector<LogField> surplus = {};
   /// The interruption of training that a word mentions; kTraining: none.
   StepInterval::Kind mentions = StepInterval::Kind::kTraining;

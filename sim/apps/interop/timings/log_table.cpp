@@ -88,6 +88,8 @@ bool LogTable::read_cells(const Header& header, std::string_view line, FieldScan
   if (!line.ends_with(' ')) cells_.back() = {};
   LogRecord row{.text = record.text, .line = record.line};
   const auto add_cell = [&](std::string_view name, std::string_view cell) {
+    if (cell.empty())
+      return row.surplus.push_back(missing_field(scanner.meaning(name), LogField::kEmptyCell));
     if (const LogField::Kind kind = kind_of_value(cell); kind != LogField::kNumber)
       return row.add(missing_field(scanner.meaning(name), kind));
     const bool is_negative = take_prefix(cell, "-");
@@ -102,7 +104,7 @@ bool LogTable::read_cells(const Header& header, std::string_view line, FieldScan
     // Weights & Biases adds the extremes of each exported column.
     if (name.ends_with("__MIN") || name.ends_with("__MAX") || (header.metric && i == header.value))
       continue;
-    if (is_number(cells_[i]) || cells_[i].starts_with('-'))
+    if (cells_[i].empty() || is_number(cells_[i]) || cells_[i].starts_with('-'))
       add_cell(name, cells_[i]);
     else
       is_evaluation |= is_listed(name_key(cells_[i]), "val valid validation eval evaluation test");

@@ -29,7 +29,7 @@ std::vector<LoggedPeak> possible_peaks(const LoggedTimes& log,
     for (const RecordSeries& series : log.series)
       for (std::size_t c = 0; c < series.columns.size(); ++c) {
         if (reading.unit.measure != Measure::kMemory ||
-            reading.field != series.columns[c].meaning.key)
+            !series.columns[c].meaning.is_named(reading.field))
           continue;
         LoggedPeak& peak = peaks.emplace_back(LoggedPeak{series.columns[c].meaning});
         for (const SeriesRow& row : series.rows) peak.value = std::max(peak.value, row.value(c));
@@ -53,7 +53,7 @@ std::vector<PeakReading> read_peaks(const LoggedTimes& log, const TimedJob& job,
     bool is_peak = meaning.is_peak || meaning.unit.memory_kind == "reserved", is_named = false;
     double stated_scale = 0;
     for (const StatedReading& reading : known) {
-      if (reading.field != meaning.key) continue;
+      if (!meaning.is_named(reading.field)) continue;
       // No GPU has a tebibyte, so another program has used this name for a smaller unit.
       MeasuredUnit usual = reading.unit;
       if (value * usual.scale > 0x1p40) usual.scale = 0;
@@ -61,7 +61,7 @@ std::vector<PeakReading> read_peaks(const LoggedTimes& log, const TimedJob& job,
       is_peak = true;
     }
     for (const StatedReading& reading : stated) {
-      if (!reading.field.empty() && reading.field == meaning.key) {
+      if (meaning.is_named(reading.field)) {
         meaning.unit = filled_unit(reading.unit, meaning.unit);
         stated_scale = reading.unit.scale;
         is_named = true;
@@ -74,7 +74,7 @@ std::vector<PeakReading> read_peaks(const LoggedTimes& log, const TimedJob& job,
     if (bytes > 0 && (is_named || (is_peak && (names_step || last_line >= first_step_line))))
       (is_named ? named : clear)
           .push_back({std::min(bytes, kMaxLoggedNumber), meaning.unit.memory_kind,
-                      quoted_field(meaning.name), meaning.unit.scale == 0 && value <= 100});
+                      quoted_field(meaning.shown), meaning.unit.scale == 0 && value <= 100});
   }
   return named.empty() ? clear : named;
 }

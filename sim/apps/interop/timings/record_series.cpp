@@ -69,8 +69,9 @@ SeriesRow SeriesBuilder::row_of(const LogRecord& record, const RecordPlace& plac
     while (c < columns.size() && (!fits(columns[c].meaning) || (filled >> c & 1) != 0)) ++c;
     if (c == columns.size()) {
       if (c >= (meaning.role <= FieldRole::kLoss ? kMaxOtherColumns : kMaxColumns)) continue;
-      columns.push_back(
-          {.meaning = meaning, .resolution = field.resolution, .may_be_minutes = true});
+      columns.push_back({.meaning = meaning.as_found_in(record.text),
+                         .resolution = field.resolution,
+                         .may_be_minutes = true});
       row.cells.emplace_back();
     }
     // A program may print a field in changing units, such as "980ms", "1.2s" and "0.8it/s".
@@ -100,6 +101,10 @@ SeriesRow SeriesBuilder::row_of(const LogRecord& record, const RecordPlace& plac
 void SeriesBuilder::add(const LogRecord& record, const RecordPlace& place) {
   SeriesRow row = row_of(record, place);
   series_.is_bar = record.is_bar;
+  const bool is_behind = !series_.rows.empty() && row.count < series_.rows.back().count;
+  series_.rows_behind =
+      is_behind && row.count >= series_.latest_count ? series_.rows_behind + 1 : 0;
+  series_.latest_count = row.count;
   series_.shows_training |= record.has_loss;
   const double total = place.counter ? record.fields[*place.counter].total : 0;
   const auto take_example = [&](const SeriesRow& example) {

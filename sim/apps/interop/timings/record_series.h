@@ -70,6 +70,10 @@ struct RecordSeries {
   /// The number of dropped records that repeat a step with another time, and the line of the last.
   double differing_copies = 0;
   std::int64_t differing_line = 0;
+  /// The counter of the last record, and the number of rising records up to it that repeat earlier
+  /// steps. They are of a restart at the same pace or of another rank, and must reach the end too.
+  double latest_count = 0;
+  std::int64_t rows_behind = 0;
   /// The longest earlier run, if the counter started over without a framework's start-up lines.
   std::shared_ptr<const RecordSeries> earlier_run = {};
 

@@ -24,10 +24,10 @@ std::string quoted_example(const RecordSeries& series, const Witness& witness) {
     const bool is_read =
         c == series.counter || c == witness.column ||
         std::ranges::count(phases, meaning.name) > 0 ||
-        std::ranges::count(witness.readings, meaning.key, &PossibleReading::field) > 0;
+        std::ranges::count(witness.readings, meaning.offered_key(), &PossibleReading::field) > 0;
     if (!is_read || std::isnan(value) || meaning.role == FieldRole::kTimeStamp) continue;
     text += (text.empty() ? "" : ", ") +
-            (meaning.name.empty() ? "counter" : quoted_field(meaning.name)) + " = " +
+            (meaning.name.empty() ? "counter" : quoted_field(meaning.shown)) + " = " +
             number_text(value, 9);
   }
   return text;
@@ -137,7 +137,7 @@ class SeriesReader {
                                  (witness.is_clock() ? "elapsed time" : "speed")
                     : witness.meaning.role == FieldRole::kTimeStamp
                         ? "the time stamps against " + counter_name(series_)
-                        : quoted_field(witness.meaning.name) + " as " + unit_in_words(unit);
+                        : quoted_field(witness.meaning.shown) + " as " + unit_in_words(unit);
     if (unit.times_steps() && hints_.steps_per_line == 0 &&
         (counts_per_step > 1 || unit.span == MeasuredUnit::Span::kMicrobatch))
       times.reading += ", at " +
@@ -186,16 +186,24 @@ class SeriesReader {
     RunTimes& times = result_.times;
     const SeriesRow& last = series_.rows.back();
     const bool is_of_epoch = may_end_epoch && series_.total > 0;
-    const double step = (is_of_epoch ? last.count : last.position) / counts_per_step;
+    constexpr int kRowsOfRestart = 3;
+    const double lost =
+        series_.rows_behind < kRowsOfRestart ? 0 : std::max(last.count - series_.latest_count, 0.0);
+    const double step = ((is_of_epoch ? last.count : last.position) - lost) / counts_per_step;
     double total =
         is_of_epoch ? series_.total / counts_per_step : static_cast<double>(times.total_steps);
     // A rising "total steps" is another counter.
     if (const auto c = series_.column_of(FieldRole::kTotalSteps);
         c && last.value(*c) > series_.rows.front().value(*c))
       return;
-    if (total == 0 && last.position == last.count) total = hints_.logged_total;
-    // A counter that starts at 0 ends one report before its total.
-    if (total - step > std::ceil(steps_per_report))
+    // Of several totals, such as those of the run and of its schedule, the next one counts.
+    if (const auto next = hints_.logged_totals.lower_bound(step - 1);
+        total == 0 && last.position == last.count && next != hints_.logged_totals.end())
+      total = *next;
+    // A counter that may start at 0 ends one report before its total.
+    const bool starts_at_one = !series_.is_bar && counts_per_step == 1 &&
+                               (hints_.has_step_timer || series_.rows.front().count == 1);
+    if (total - step > std::ceil(steps_per_report) - (starts_at_one ? 1 : 0))
       times.early_end = "stops at step " + with_thousands(step) + " of " + with_thousands(total) +
                         (is_of_epoch && last.position > last.count ? " in its last epoch" : "");
     times.shows_end = total > 0 && !is_of_epoch && times.early_end.empty();
@@ -276,7 +284,7 @@ class SeriesReader {
           (other.role == FieldRole::kOther || other.role == FieldRole::kSpeed) &&
           std::ranges::count(phases, other.name) == 0)
         warn("timers_differ",
-             quoted_field(sum.name) + " omits " + quoted_field(other.name) +
+             quoted_field(sum.shown) + " omits " + quoted_field(other.shown) +
                  "; if that time adds to the step, give the total, as in --measured 1.25s",
              {{kOtherFactor, number_text(1 + median_time(c) / median_time(witness.column))}});
   }
@@ -284,7 +292,7 @@ class SeriesReader {
   void add_warnings(const SeriesTimeline& timeline, const Witness& witness) {
     const FieldMeaning& meaning = witness.meaning;
     const StepStatistics& steps = *result_.statistics;
-    const std::string field = quoted_field(meaning.name);
+    const std::string field = quoted_field(meaning.shown);
     if (timeline.is_excerpt())
       warn("few_reports", "the log has so few reports that the step time may include the warm-up");
     if (witness.rounding > 0.1)

@@ -171,6 +171,7 @@ void add_sum_of_phases(RecordSeries& series) {
   // The sum ranks equally with such a timer, so a clock or the user must choose.
   if (rival) sum = series.columns[*rival];
   sum.meaning.name.clear();
+  sum.meaning.shown.clear();
   for (SeriesRow& row : series.rows) {
     row.cells.resize(series.columns.size());
     row.cells.push_back({0, 0});
@@ -184,6 +185,7 @@ void add_sum_of_phases(RecordSeries& series) {
       row.cells.back().mean += factor * row.cells[c].mean;
     }
     sum.meaning.name += (c == phases[0] ? "" : "+") + phase.name;
+    sum.meaning.shown += (c == phases[0] ? "" : "+") + phase.shown;
     if (phase.role == FieldRole::kSpeed && c != rival) phase.role = FieldRole::kOther;
   }
   sum.meaning.key = name_key(sum.meaning.name);

@@ -2,6 +2,8 @@
 // each interval between two reports.
 #pragma once
 
+#include <set>
+
 #include "sim/apps/interop/timings/record_series.h"
 
 namespace stepcast {
@@ -27,7 +29,7 @@ struct LogHints {
   bool has_run_mean = false;
   /// The optimizer steps between two lines that have no counter; 0: unknown.
   double steps_per_line = 0;
-  double logged_total = 0;  ///< LoggedTimes::total_steps
+  std::set<double> logged_totals = {};  ///< LoggedTimes::total_steps
 };
 
 /// A value for each row of a series; NaN: none.

@@ -22,8 +22,7 @@ struct SeriesCandidate {
 bool has_stated_field(const RecordSeries& series, std::span<const StatedReading> stated) {
   for (const StatedReading& reading : stated)
     for (const SeriesColumn& column : series.columns)
-      if (!reading.field.empty() && reading.field == column.meaning.key &&
-          column.meaning.role != FieldRole::kMemory)
+      if (column.meaning.is_named(reading.field) && column.meaning.role != FieldRole::kMemory)
         return true;
   return false;
 }
@@ -55,7 +54,7 @@ std::vector<SeriesCandidate> series_candidates(const LoggedTimes& log, const Tim
       if (!series.shows_training || std::ranges::any_of(log.series, is_timed)) continue;
       own = {};
     }
-    own.logged_total = log.total_steps;
+    own.logged_totals = log.total_steps;
     const LineSpacing spacing = line_spacing(series, log, job, stated);
     if (spacing.warning) {
       // An inferred spacing is the last resort.
@@ -177,7 +176,7 @@ std::string missing_times_text(const LoggedTimes& log) {
   const RecordSeries& series = log.series.front();
   std::string names;
   for (std::size_t c = 0; c < std::min(series.columns.size(), kMaxNames); ++c)
-    if (const std::string& name = series.columns[c].meaning.name; !name.empty())
+    if (const std::string& name = series.columns[c].meaning.shown; !name.empty())
       names += (names.empty() ? "" : ", ") + quoted_field(name);
   const bool lacks_counter = !series.counter && (series.column_of(FieldRole::kTimeStamp) ||
                                                  series.column_of(FieldRole::kSpeed) ||

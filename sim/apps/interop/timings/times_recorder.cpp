@@ -107,7 +107,8 @@ void discard_if_minimum(FieldMeaning& meaning, const LoggedTimes& log) {
   for (const char* other : {"max", "avg", "mean", "median"})
     if (log.has_field(meaning.key.substr(0, meaning.key.size() - 3) + other) ||
         (log.has_field(other) && !meaning.key.starts_with("elapsed"))) {
-      meaning = {.name = meaning.name, .key = meaning.key, .id = meaning.id};
+      meaning = {
+          .name = meaning.name, .key = meaning.key, .shown = meaning.shown, .id = meaning.id};
       return;
     }
 }
@@ -130,7 +131,7 @@ bool LoggedTimes::has_steps() const {
 }
 
 bool LoggedTimes::has_field(std::string_view key) const {
-  const auto has_key = [&](const auto& field) { return !key.empty() && field.meaning.key == key; };
+  const auto has_key = [&](const auto& field) { return field.meaning.is_named(key); };
   return std::ranges::any_of(peaks, has_key) ||
          std::ranges::any_of(series, [&](const RecordSeries& one) {
            return (!key.empty() && one.run == key) || std::ranges::any_of(one.columns, has_key);
@@ -529,14 +530,15 @@ void TimesRecorder::note_values() {
     scanned_.has_loss &= scanned_.find(FieldRole::kLoss) != nullptr;
   }
   const std::optional<std::size_t> counter = counter_in(fields);
-  health_.add(scanned_, counter ? &fields[*counter] : nullptr);
-  if (const LogField* total = scanned_.find(FieldRole::kTotalSteps);
-      total != nullptr && !counter && is_count_field(*total) && !health_.has_steps() &&
-      is_listed(total->meaning->key,
-                "*total_steps *total_train_steps *total_training_steps *max_steps *max_iters "
-                "*total_iters"))
-    times_.total_steps = total->value;
-  if (const LogField* epoch = scanned_.find(FieldRole::kEpoch); epoch && epoch->total > 0) {
+  const LogField* const epoch = scanned_.find(FieldRole::kEpoch);
+  health_.add(scanned_, counter ? &fields[*counter] : nullptr, epoch ? epoch->value : headings_);
+  constexpr std::size_t kMaxTotals = 64;
+  if (!health_.has_steps() && scanned_.find(FieldRole::kSpeed) == nullptr)
+    for (const LogField& field : fields)
+      if (field.meaning->role == FieldRole::kTotalSteps && is_count_field(field) &&
+          times_.total_steps.size() < kMaxTotals)
+        times_.total_steps.insert(field.value);
+  if (epoch && epoch->total > 0) {
     times_.first_epoch = std::min(times_.first_epoch, epoch->value);
     times_.last_epoch = std::max(times_.last_epoch, epoch->value);
     times_.total_epochs = epoch->total;
@@ -559,7 +561,8 @@ void TimesRecorder::note_peaks(std::string_view text) {
     if (peak != times_.peaks.end())
       *peak = {std::move(peak->meaning), std::max(peak->value, field.value), line_, names_step};
     else if (times_.peaks.size() < kMaxPeaks)
-      times_.peaks.push_back({*field.meaning, field.value, line_, names_step});
+      times_.peaks.push_back(
+          {field.meaning->as_found_in(scanned_.text), field.value, line_, names_step});
   }
 }
 

@@ -2,6 +2,8 @@
 // knowledge of the program or the job. step_reading.h interprets the result.
 #pragma once
 
+#include <set>
+
 #include "sim/apps/interop/timings/field_health.h"
 #include "sim/apps/interop/timings/log_ending.h"
 #include "sim/apps/interop/timings/log_table.h"
@@ -24,7 +26,7 @@ struct LoggedTimes {
   std::vector<RecordSeries> series = {};  ///< those of the last run, the most promising first
   std::vector<LoggedPeak> peaks = {};
   double steps_per_epoch = 0, samples_per_epoch = 0;  ///< as the log announces them; 0: unknown
-  double total_steps = 0;  ///< as a line before the steps announces it; 0: unknown
+  std::set<double> total_steps = {};  ///< all that the lines before the steps announce
   LogEnding ending = {};
   std::vector<FieldHealth> health = {};
   /// The lowest and the highest epoch of fields such as "epoch 3/10", and their total; 0: none.

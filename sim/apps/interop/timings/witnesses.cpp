@@ -28,7 +28,7 @@ void apply_stated(const StatedReading& reading, Witness& witness) {
       meaning.role == FieldRole::kMemory)
     return;
   if (reading.field.empty() ? meaning.key == "value" && unit.is_speed()
-                            : reading.field == meaning.key) {
+                            : meaning.is_named(reading.field)) {
     meaning.unit = filled_unit(unit, meaning.unit);
     witness.is_selected = true;
   } else if (reading.field.empty() && meaning.role == FieldRole::kSpeed) {
@@ -131,7 +131,7 @@ void add_readings(const SeriesTimeline& timeline, bool logs_microbatches, Witnes
       unit.span = span;
       const auto steps = timeline.statistics(timeline.step_times(witness.column, unit));
       if (steps && witness.reading_near(steps->median, 1.001) == nullptr)
-        witness.readings.push_back({unit, steps->median, witness.meaning.key});
+        witness.readings.push_back({unit, steps->median, witness.meaning.offered_key()});
     }
   if (witness.readings.empty()) return;
   // A clock may be off by one tick in the whole time that it measures.
@@ -237,7 +237,7 @@ Witness decide_with_clock(const SeriesTimeline& timeline, std::span<const Witnes
   if (!hints.has_step_timer || clock.seconds() > kNearby * reading.seconds)
     notes.push_back(warning_note(
         "timer_and_clock_differ",
-        quoted_field(dissenter->meaning.name) + " gives " + to_text(Seconds(reading.seconds)) +
+        quoted_field(dissenter->meaning.shown) + " gives " + to_text(Seconds(reading.seconds)) +
             " per step, but the log's clock shows " + to_text(Seconds(clock.seconds())) +
             "; to use " + (wins ? "the clock" : "that field") + " instead, add --measured-as " +
             other,
@@ -282,7 +282,7 @@ Witness narrowed(const SeriesTimeline& timeline, std::span<const Witness> witnes
 }  // namespace
 
 std::string Witness::option() const {
-  return is_clock() ? meaning.key : meaning.key + "=" + unit_option(readings.front().unit);
+  return meaning.offered_key() + (is_clock() ? "" : "=" + unit_option(readings.front().unit));
 }
 
 const PossibleReading* Witness::reading_near(double step_seconds, double factor) const {
@@ -323,7 +323,7 @@ std::vector<Witness> witnesses_of(const SeriesTimeline& timeline,
       meaning.clarity = Clarity::kPlain;
     }
     for (const StatedReading& reading : known)
-      if (reading.field == meaning.key) meaning.unit = filled_unit(meaning.unit, reading.unit);
+      if (meaning.is_named(reading.field)) meaning.unit = filled_unit(meaning.unit, reading.unit);
     for (const StatedReading& reading : stated) apply_stated(reading, witness);
     if (looks_like_setting(series, witness)) meaning.clarity = Clarity::kDoubtful;
     if (witness.is_clock()) mark_as_clock(timeline, witness);
@@ -392,12 +392,13 @@ std::optional<Witness> deciding_witness(const SeriesTimeline& timeline,
           meaning.key == first.meaning.key
               ? "another field of that name is longer; to use that time instead, give it to "
                 "`predict --measured`"
-              : quoted_field(meaning.name) +
-                    " is longer; to use that field instead, add --measured-as " + meaning.key;
+              : quoted_field(meaning.shown) +
+                    " is longer; to use that field instead, add --measured-as " +
+                    meaning.offered_key();
       notes.push_back(warning_note(
           "timers_differ",
-          quoted_field(first.meaning.name) + " is taken for the step time, but " + rival,
-          {{"field", meaning.key},
+          quoted_field(first.meaning.shown) + " is taken for the step time, but " + rival,
+          {{"field", meaning.offered_key()},
            meaning.key == first.meaning.key
                ? MessageField{kOtherFactor, number_text(other.seconds() / result.seconds())}
                : MessageField{kOtherReading, other.option()}}));
