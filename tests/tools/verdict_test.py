@@ -295,6 +295,12 @@ class ExitCodes(Case):
             self.assertEqual((run["time"]["against"], round(run["time"]["ratio"], 4), run["no_fault"]),
                              ("baseline", 1.04, None))
 
+    def test_a_run_with_another_batch_is_no_baseline(self) -> None:
+        self.stepcast(f"predict job.json --measured {self.time}s -o stored.json")
+        doubled = f"--global-batch-size {2 * JOB['training']['global_batch_size']} --measured {9 * self.time}s"
+        run = json.loads(self.stepcast(f"validate stored.json {doubled} --fail-if slower --json", 8).stdout)
+        self.assertEqual(run["verdicts"][0]["time"]["against"], "prediction")
+
     def test_no_output_quotes_other_text_of_a_log(self) -> None:
         step = f"{1000 * self.time:.1f} ms/step"
         for line in (f"step @ loss 3.1 {step} token=hf_SECRET", f"token=hf_SECRET step @ key=SECRET mse nan {step}",

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cmath>
 
+#include "sim/base/copy_json.h"
 #include "sim/base/printed.h"
 #include "sim/predict/result/expectation.h"
 
@@ -19,6 +20,14 @@ Baseline stored_baseline(const Scenario& scenario, const Report& simulated) {
   const auto settings = [](const Regime& of) {
     return std::tie(of.low_precision, of.adapters, of.offload, of.recompute);
   };
+  // A step is not proportional to its batch. Captures and the files of 0.7 do not state one.
+  const auto has_same_batch = [&](const Observation& run) {
+    const auto batch =
+        member_at(parse_json(run.inputs.empty() ? "{}" : run.inputs, run.name).root(),
+                  "scenario.training.global_batch_size");
+    return !batch || !batch->as_integer() ||
+           batch->as_integer() == scenario.training.global_batch_size;
+  };
   const Published& measured = scenario.published;
   const MemoryKind kind =
       measured.peak_memory > Bytes(0) ? measured.memory_kind : MemoryKind::kReserved;
@@ -29,7 +38,7 @@ Baseline stored_baseline(const Scenario& scenario, const Report& simulated) {
   Baseline baseline;
   for (const Observation& run : scenario.software.measured_runs)
     if (is_same_job(run.regime, simulated.regime) &&
-        settings(run.regime) == settings(simulated.regime))
+        settings(run.regime) == settings(simulated.regime) && has_same_batch(run))
       // Unlike the ratio, the throughput does not depend on the release that simulated the run.
       baseline.add({run.tokens_per_gpu_s > 0
                         ? Seconds(simulated.facts->tokens / run.tokens_per_gpu_s / run.regime.gpus)
