@@ -91,6 +91,17 @@ TEST(FieldHealth, PlaceholdersSettingsAndNamesAreNoFailure) {
     EXPECT_EQ(warning_codes(measured_text(log)), "") << log.substr(0, 200);
 }
 
+TEST(FieldHealth, AScriptMayStopAtItsFirstNan) {
+  const std::string line = "step $n(1) step_time 2.0s mse 3.1\n";
+  for (const char* last : {"MSE is nan, stopping training\n", "mse is inf\n", "Mse: nan\n"}) {
+    EXPECT_EQ(warning_codes(measured_text(expanded_reports(line) + last)), "loss_missing") << last;
+    EXPECT_EQ(warning_codes(measured_text(expanded_reports(line, 1, 15) + last +
+                                          expanded_reports(line, 16, 30))),
+              "")
+        << last;
+  }
+}
+
 TEST(FieldHealth, AFieldOfSomeStepsFailsOnlyAfterItsLongestGap) {
   const std::string line = R"({"step": $n(1), "step_time_s": 2.0, "loss": 3.1, "f1": @})";
   for (const char* gap : {"null", "NaN"}) {

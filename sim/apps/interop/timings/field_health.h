@@ -46,6 +46,7 @@ class HealthRecorder {
   /// Notes that `line` reports a training step. Fields that end before the first are settings.
   void note_step(std::int64_t line) {
     if (first_step_line_ == 0) first_step_line_ = line;
+    last_step_line_ = line;
   }
   bool has_steps() const { return first_step_line_ > 0; }
   std::vector<FieldHealth> finish() const;
@@ -71,7 +72,9 @@ class HealthRecorder {
   };
 
   std::unordered_map<std::uint64_t, Values> fields_;
-  std::int64_t records_ = 0, first_step_line_ = 0;
+  /// Maps the key of each recent label of a NaN to its last line, as for "Loss is nan, stopping".
+  std::unordered_map<std::string, std::int64_t> last_nans_;
+  std::int64_t records_ = 0, first_step_line_ = 0, last_step_line_ = 0;
   bool has_finite_loss_ = false;
 };
 
