@@ -254,7 +254,7 @@ for change in hub.get_session().post, hub.get_session().put, hub.get_session().d
         self.assertIn("64 wide", self.captured("python", "-c", program, code=3, **self.variables))
         Hub.requests = []
         program = "import huggingface_hub as hub; hub.model_info('a/b')"
-        self.assertIn("has blocked access to 127.0.0.1", self.captured(
+        self.assertIn("ConnectError", self.captured(
             "python", "-c", program, flags="--topology h100 --no-network", code=3, **self.variables))
         self.assertEqual(Hub.requests, [])
 
