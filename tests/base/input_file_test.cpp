@@ -85,6 +85,15 @@ TEST_F(InputFileTest, AnArchiveInThePlaceOfAFileMustHaveOne) {
   EXPECT_NE(std::string(refusal_of(workbook).what()).find("save it as CSV"), std::string::npos);
 }
 
+TEST_F(InputFileTest, AMemberMayHaveAnyNameAndHardLinks) {
+  for (const char* format : {"pax", "gnu"}) {
+    const std::string file = made_by(
+        "echo 1 > caf\xC3\xA9 && ln -f caf* link && tar cf out caf* link --format="s + format);
+    EXPECT_EQ(InputFile(file).contents().name(), file + "/caf\xC3\xA9");
+    EXPECT_EQ(read_text_file(file, 10), "1\n");
+  }
+}
+
 TEST_F(InputFileTest, LinesCrossTheBlocksThatAreRead) {
   std::string text;
   for (int i = 0; i < 1000; ++i) text += std::string(1000, static_cast<char>('a' + i % 26)) + "\n";

@@ -192,17 +192,13 @@ TEST(House, OnlyTheModelModuleReadsHowAModelIsStored) {
 }
 
 TEST(House, EachOutsideLibraryIsKnownToOnePlace) {
-  const std::map<std::string, std::string> places = {{"<simgrid", "sim/network/simgrid/"},
-                                                     {"<nlohmann", "sim/base/"},
-                                                     {"<sqlite3", "sim/apps/choose/study/"},
-                                                     {"<cblas", "kernels/cpu/"},
-                                                     {"<cuda", "kernels/cuda/"},
-                                                     {"<cublas", "kernels/cuda/"},
-                                                     {"<cudnn", "kernels/cuda/"},
-                                                     {"<nccl", "kernels/cuda/"},
-                                                     {"<mma", "kernels/cuda/"},
-                                                     {"<omp", "kernels/onednn/"},
-                                                     {"<oneapi", "kernels/onednn/"}};
+  const std::map<std::string, std::string> places = {
+      {"<simgrid", "sim/network/simgrid/"}, {"<nlohmann", "sim/base/"},
+      {"<archive", "sim/base/input/"},      {"<sqlite3", "sim/apps/choose/study/"},
+      {"<cblas", "kernels/cpu/"},           {"<cuda", "kernels/cuda/"},
+      {"<cublas", "kernels/cuda/"},         {"<cudnn", "kernels/cuda/"},
+      {"<nccl", "kernels/cuda/"},           {"<mma", "kernels/cuda/"},
+      {"<omp", "kernels/onednn/"},          {"<oneapi", "kernels/onednn/"}};
   for (const auto& [file, included] : includes_by_file())
     for (const std::string& header : included)
       for (const auto& [library, place] : places)

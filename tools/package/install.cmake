@@ -20,7 +20,7 @@ add_library(stepcast::stepcast ALIAS stepcast_library)
 set_target_properties(stepcast_library PROPERTIES OUTPUT_NAME stepcast LINKER_LANGUAGE CXX)
 target_include_directories(stepcast_library INTERFACE ${PROJECT_SOURCE_DIR})
 target_compile_features(stepcast_library INTERFACE cxx_std_20)
-target_link_libraries(stepcast_library INTERFACE PkgConfig::SIMGRID ZLIB::ZLIB)
+target_link_libraries(stepcast_library INTERFACE PkgConfig::SIMGRID ZLIB::ZLIB LibArchive::LibArchive)
 # Only the readers of measured runs need these parsers.
 set(parser_files "")
 foreach(format YAML TOML)

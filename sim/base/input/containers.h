@@ -1,9 +1,7 @@
 // The decoders of compressed files and archives. input_file.h chooses among them.
-//
-// Support for gzip and tar is built in. The other formats are read by libarchive, which is loaded
-// only when such a file is opened, because it depends on ten more shared libraries.
 #pragma once
 
+#include <cstdint>
 #include <functional>
 #include <optional>
 #include <string>
@@ -20,16 +18,12 @@ using ArchiveMembers = std::function<std::optional<ByteStream>()>;
 // The streams that the following functions return throw Error(kInput) if the data is truncated or
 // corrupt.
 
+/// Decodes with zlib, which verifies the checksum that libarchive ignores.
 ByteStream gzip_contents(ByteStream compressed);
 
-bool is_tar(ByteStream& stream);
-/// Iterates over the files of a tar archive in ustar, GNU or pax format.
-ArchiveMembers tar_members(ByteStream archive);
-
-/// Returns the decompressed stream. `format` is "xz", "bzip2" or "zstd". Throws Error(kUnsupported)
-/// if libarchive is not installed.
-ByteStream libarchive_contents(ByteStream compressed, const std::string& format);
-/// Reads a ZIP archive. Throws Error(kUnsupported) if libarchive is not installed.
-ArchiveMembers zip_members(ByteStream archive);
+/// kCompressed is xz, bzip2 or zstd. Its only member has the name of the input, and is absent if it
+/// is empty.
+enum class Container : std::uint8_t { kTar, kZip, kCompressed };
+ArchiveMembers members_of(ByteStream input, Container container);
 
 }  // namespace stepcast

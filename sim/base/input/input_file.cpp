@@ -19,11 +19,18 @@ ByteStream decompressed(ByteStream stream) {
   const bool is_bzip2 = head.starts_with("BZh") && head.ends_with("1AY&SY");
   // The second magic number is that of a skippable frame, with which files from pzstd begin.
   const bool is_zstd = head.starts_with("\x28\xb5\x2f\xfd") || head.starts_with("\x50\x2a\x4d\x18");
-  const std::string format = head.starts_with("\xfd\x37zXZ\0"sv) ? "xz"
-                             : is_zstd                           ? "zstd"
-                             : is_bzip2                          ? "bzip2"
-                                                                 : "";
-  return format.empty() ? stream : libarchive_contents(std::move(stream), format);
+  if (!is_bzip2 && !is_zstd && !head.starts_with("\xfd\x37zXZ\0"sv)) return stream;
+  return members_of(stream, Container::kCompressed)().value_or(ByteStream(stream.name(), nullptr));
+}
+
+/// Returns whether `stream` begins with the header of a POSIX or GNU tar archive.
+bool is_tar(ByteStream& stream) {
+  constexpr std::size_t kHeaderBytes = 512, kMagicOffset = 257;
+  const std::string_view header = stream.peek(kHeaderBytes);
+  if (header.size() < kHeaderBytes) return false;
+  const std::string_view magic =
+      header.substr(kMagicOffset, header.find('\0', kMagicOffset) - kMagicOffset);
+  return magic == "ustar" || magic == "ustar  ";
 }
 
 /// Wraps `stream` in a stream that calls `count` with the size of each chunk that it reads.
@@ -71,9 +78,9 @@ InputFile::InputFile(const std::string& path, std::uint64_t max_bytes)
               stored_bytes(path), [counts = counts_](std::size_t more) { counts->read += more; })),
           max_bytes)) {
   if (is_tar(stream_))
-    members_ = tar_members(stream_);
+    members_ = members_of(stream_, Container::kTar);
   else if (stream_.peek(4) == "PK\3\4")
-    members_ = zip_members(stream_);
+    members_ = members_of(stream_, Container::kZip);
 }
 
 std::optional<ByteStream> InputFile::next_member() const {
