@@ -119,8 +119,8 @@ find_package(ZLIB REQUIRED)
 find_package(LibArchive REQUIRED)
 pkg_check_modules(PUGIXML REQUIRED IMPORTED_TARGET pugixml)
 find_package(Threads REQUIRED)
-pkg_check_modules(SQLite IMPORTED_TARGET sqlite3)
-pkg_check_modules(YAML IMPORTED_TARGET yaml-cpp)
+pkg_check_modules(SQLite REQUIRED IMPORTED_TARGET sqlite3)
+pkg_check_modules(YAML REQUIRED IMPORTED_TARGET yaml-cpp)
 pkg_check_modules(TOML IMPORTED_TARGET tomlplusplus)
 
 # Sets <name>_target to a package's target, which also defines STEPCAST_HAS_<NAME>, or records that it is left out.

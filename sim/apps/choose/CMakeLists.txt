@@ -8,5 +8,4 @@ file(CONFIGURE OUTPUT ${PROJECT_BINARY_DIR}/embedded/advice_rules.inc CONTENT "@
 stepcast_module(sim/apps/choose/search advice)
 stepcast_module(sim/apps/choose/offers search)
 stepcast_module(sim/apps/choose/design offers)
-stepcast_optional_package(SQLite "search --store needs it, and it was not found" "install libsqlite3-dev")
-stepcast_module(sim/apps/choose/study offers stragglers LIBRARIES ${SQLite_target})
+stepcast_module(sim/apps/choose/study offers stragglers LIBRARIES PkgConfig::SQLite)

@@ -2,10 +2,9 @@ stepcast_module(sim/apps/interop/topologies network LIBRARIES PkgConfig::PUGIXML
 stepcast_module(sim/apps/interop/kineto compute)
 stepcast_module(sim/apps/interop/chakra front kineto)
 stepcast_module(sim/apps/interop/timings base)
-stepcast_optional_package(YAML "importing YAML configurations needs a parser" "install libyaml-cpp-dev")
 stepcast_optional_package(TOML "importing TOML configurations needs a parser"
                           "install libtomlplusplus-dev (Ubuntu 22.04 lacks it)")
-stepcast_module(sim/apps/interop/settings base LIBRARIES ${YAML_target} ${TOML_target})
+stepcast_module(sim/apps/interop/settings base LIBRARIES PkgConfig::YAML ${TOML_target})
 stepcast_module(sim/apps/interop/shell settings)
 stepcast_module(sim/apps/interop/importers front shell timings)
 stepcast_embed(importer_keys sim/apps/interop/importers/keys/*.json)

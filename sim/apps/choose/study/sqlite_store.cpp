@@ -1,8 +1,6 @@
 #include "sim/apps/choose/study/sqlite_store.h"
 
-#ifdef STEPCAST_HAS_SQLITE
 #include <sqlite3.h>
-#endif
 
 #include <algorithm>
 #include <csignal>
@@ -17,8 +15,6 @@
 namespace stepcast {
 namespace fs = std::filesystem;
 namespace {
-
-#ifdef STEPCAST_HAS_SQLITE
 
 /// Stores each result in a separate transaction, so it is on disk when keep() returns. SQLite's
 /// default rollback journal also works on network file systems. Requires SQLite 3.12 or later.
@@ -133,18 +129,10 @@ class SqliteStore final : public AnswerStore {
   std::unique_ptr<sqlite3, Close> database_;
 };
 
-#endif
-
 }  // namespace
 
-std::unique_ptr<AnswerStore> open_store([[maybe_unused]] const std::string& path) {
-#ifdef STEPCAST_HAS_SQLITE
+std::unique_ptr<AnswerStore> open_store(const std::string& path) {
   return std::make_unique<SqliteStore>(path);
-#else
-  throw Error(ErrorKind::kUnsupported,
-              "--store: this program was built without SQLite (libsqlite3-dev), so results can't "
-              "be stored; omit --store to run the study without resuming");
-#endif
 }
 
 std::string store_of_shard(const std::string& path, const Shard& shard) {

@@ -10,8 +10,7 @@ namespace stepcast {
 
 /// Opens or creates the SQLite file that stores the results of a parameter sweep. This function and
 /// the store's methods throw Error(kIo) with SQLite's message if, for example, the file is not a
-/// result store, another process has locked it, or the disk is full. Throws Error(kUnsupported) in
-/// a build without SQLite.
+/// result store, another process has locked it, or the disk is full.
 std::unique_ptr<AnswerStore> open_store(const std::string& path);
 
 /// Returns the path of the result file for one shard of a parameter sweep: "study.3-of-64.sqlite"

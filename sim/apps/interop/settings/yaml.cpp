@@ -1,17 +1,12 @@
-#include "sim/apps/interop/settings/setting_list.h"
-
-#ifdef STEPCAST_HAS_YAML
 #include <yaml-cpp/yaml.h>
 
 #include <algorithm>
 #include <limits>
 #include <set>
-#endif
+
+#include "sim/apps/interop/settings/setting_list.h"
 
 namespace stepcast {
-
-#ifdef STEPCAST_HAS_YAML
-
 namespace {
 
 /// Returns a YAML scalar as JSON would write it, such as "true" for "yes". A quoted scalar, to
@@ -111,17 +106,5 @@ void read_yaml(const std::string& text, SettingList& settings) {
   }
   require_one_document(text, settings);
 }
-
-#else
-
-void read_yaml(const std::string& /*text*/, SettingList& settings) {
-  throw Error(
-      ErrorKind::kUnsupported,
-      {{.file = settings.file(),
-        .message = "this stepcast was built without YAML; install libyaml-cpp-dev and build "
-                   "it again"}});
-}
-
-#endif
 
 }  // namespace stepcast
