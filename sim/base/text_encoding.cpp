@@ -1,7 +1,12 @@
 #include "sim/base/text_encoding.h"
 
+#include <iconv.h>
+
 #include <algorithm>
-#include <cstdint>
+#include <boost/locale/utf.hpp>
+#include <cerrno>
+#include <memory>
+#include <utility>
 
 #include "sim/base/error.h"
 #include "sim/base/input/byte_stream.h"
@@ -9,72 +14,40 @@
 namespace stepcast {
 namespace {
 
-void append_utf8(std::uint32_t character, std::string& text) {
-  const auto byte = [&](std::uint32_t value) { text += static_cast<char>(value); };
-  if (character < 0x80) return byte(character);
-  if (character < 0x800) {
-    byte(0xC0 | character >> 6);
-  } else {
-    if (character < 0x10000) {
-      byte(0xE0 | character >> 12);
-    } else {
-      byte(0xF0 | character >> 18);
-      byte(0x80 | (character >> 12 & 0x3F));
-    }
-    byte(0x80 | (character >> 6 & 0x3F));
-  }
-  byte(0x80 | (character & 0x3F));
-}
+constexpr std::string_view kUtf8Mark = "\xEF\xBB\xBF";
 
-enum class ByteOrder : std::uint8_t { kLittle, kBig };
-
-std::string from_utf16(std::string_view bytes, ByteOrder order, const std::string& file) {
-  const auto refuse = [&](const char* what) {
-    throw Error(ErrorKind::kInput,
-                {{.file = file, .message = std::string(what) + "; save the file as UTF-8"}});
-  };
-  if (bytes.size() % 2 != 0) refuse("is UTF-16 and ends in the middle of a character");
-  const auto unit = [&](std::size_t at) -> std::uint32_t {
-    const auto first = static_cast<unsigned char>(bytes[at]);
-    const auto second = static_cast<unsigned char>(bytes[at + 1]);
-    return order == ByteOrder::kBig ? first << 8 | second : second << 8 | first;
-  };
-  std::string text;
-  text.reserve(bytes.size() / 2);
-  for (std::size_t at = 0; at < bytes.size(); at += 2) {
-    std::uint32_t character = unit(at);
-    if (character >= 0xD800 && character < 0xE000) {
-      const std::uint32_t low = at + 2 < bytes.size() ? unit(at + 2) : 0;
-      if (character >= 0xDC00 || low < 0xDC00 || low >= 0xE000)
-        refuse("is UTF-16 and holds half of a surrogate pair");
-      character = 0x10000 + ((character - 0xD800) << 10) + (low - 0xDC00);
-      at += 2;
-    }
-    append_utf8(character, text);
-  }
-  return text;
-}
-
-struct TextEncoding {
-  std::size_t mark = 0;                 ///< the length of the byte order mark in bytes
-  std::optional<ByteOrder> utf16 = {};  ///< the UTF-16 byte order, or nullopt for UTF-8
-};
-
-/// Recognizes the encoding by the first four bytes of `head`.
-TextEncoding encoding_of(std::string_view head, const std::string& file) {
+/// Returns the encoding that the byte order mark at the start of `head` declares, or null for
+/// UTF-8.
+const char* declared_encoding(std::string_view head, const std::string& file) {
   using namespace std::string_view_literals;
-  if (head.starts_with("\xEF\xBB\xBF")) return {3};
-  if (head.starts_with("\xFF\xFE\0\0"sv) || head.starts_with("\0\0\xFE\xFF"sv))
-    throw Error(ErrorKind::kInput,
-                {{.file = file, .message = "is UTF-32, which is not read; save it as UTF-8"}});
-  if (head.starts_with("\xFF\xFE")) return {2, ByteOrder::kLittle};
-  if (head.starts_with("\xFE\xFF")) return {2, ByteOrder::kBig};
-  // Without a byte order mark, recognize UTF-16 by its alternating zero bytes, which UTF-8 text
-  // does not have.
-  if (head.size() < 4 || head.size() % 2 != 0) return {};
-  if (head[0] != 0 && head[1] == 0 && head[2] != 0 && head[3] == 0) return {0, ByteOrder::kLittle};
-  if (head[0] == 0 && head[1] != 0 && head[2] == 0 && head[3] != 0) return {0, ByteOrder::kBig};
-  return {};
+  if (head.starts_with("\xFF\xFE\0\0"sv) || head.starts_with("\0\0\xFE\xFF"sv)) return "UTF-32";
+  if (head.starts_with("\xFF\xFE") || head.starts_with("\xFE\xFF")) return "UTF-16";
+  const auto is_zero = [&](std::size_t at) { return head[at] == 0; };
+  if (head.size() >= 4 && is_zero(0) != is_zero(1) && is_zero(0) == is_zero(2) &&
+      is_zero(1) == is_zero(3))
+    throw Error(
+        ErrorKind::kInput,
+        {{.file = file,
+          .message =
+              "has zero bytes, as UTF-16 without a byte order mark does; save it as UTF-8"}});
+  return nullptr;
+}
+
+ByteStream decoded_stream(ByteStream bytes, const char* encoding) {
+  const std::shared_ptr<void> decoder(iconv_open("UTF-8", encoding), iconv_close);
+  return {bytes.name(), [=](std::string& piece) mutable {
+            const std::string_view units = bytes.peek(kPieceOfStream);
+            if (units.empty()) return;
+            piece.resize(2 * units.size());
+            char *from = const_cast<char*>(units.data()), *to = piece.data();
+            std::size_t unread = units.size(), space = piece.size();
+            iconv(decoder.get(), &from, &unread, &to, &space);
+            // A character that crosses the end of a full piece is decoded with the next one.
+            if (unread > 0 && (errno != EINVAL || units.size() < kPieceOfStream))
+              bytes.fail(std::string("is not valid ") + encoding + "; save it as UTF-8");
+            bytes.consume(units.size() - unread);
+            piece.resize(piece.size() - space);
+          }};
 }
 
 /// Removes the byte order marks that concatenating files leaves at the starts of lines.
@@ -112,26 +85,19 @@ std::size_t end_of_escape(std::string_view text, std::size_t at) {
 }  // namespace
 
 std::string utf8_text(std::string bytes, const std::string& file) {
-  const TextEncoding encoding = encoding_of(bytes, file);
-  bytes.erase(0, encoding.mark);
-  if (encoding.utf16) bytes = from_utf16(bytes, *encoding.utf16, file);
+  if (const char* const encoding = declared_encoding(bytes, file)) {
+    const ByteStream whole(file, [&](std::string& piece) { piece = std::exchange(bytes, ""); });
+    bytes = std::string(decoded_stream(whole, encoding).peek(std::string::npos));
+  }
+  if (bytes.starts_with(kUtf8Mark)) bytes.erase(0, kUtf8Mark.size());
   return without_inner_marks(std::move(bytes));
 }
 
 ByteStream utf8_stream(ByteStream bytes) {
-  const TextEncoding encoding = encoding_of(bytes.peek(4), bytes.name());
-  bytes.consume(encoding.mark);
-  if (!encoding.utf16) return bytes;
-  return {bytes.name(), [bytes, order = *encoding.utf16](std::string& piece) mutable {
-            std::string_view units = bytes.peek(kPieceOfStream);
-            // If this chunk of the input ends with the first half of a UTF-16 surrogate pair, leave
-            // that half for the next chunk, so that the pair is decoded together.
-            const std::size_t high_byte = kPieceOfStream - (order == ByteOrder::kBig ? 2 : 1);
-            if (units.size() == kPieceOfStream && (units[high_byte] & 0xFC) == 0xD8)
-              units.remove_suffix(2);
-            piece = from_utf16(units, order, bytes.name());
-            bytes.consume(units.size());
-          }};
+  if (const char* const encoding = declared_encoding(bytes.peek(4), bytes.name()))
+    return decoded_stream(bytes, encoding);
+  if (bytes.peek(kUtf8Mark.size()) == kUtf8Mark) bytes.consume(kUtf8Mark.size());
+  return bytes;
 }
 
 std::string with_line_feeds(std::string text) {
@@ -146,23 +112,12 @@ std::string with_line_feeds(std::string text) {
 }
 
 std::size_t utf8_length(std::string_view text) {
-  const auto byte = [&](std::size_t i) {
-    return i < text.size() ? static_cast<unsigned char>(text[i]) : 0u;
-  };
-  const auto follows = [&](std::size_t i, unsigned low = 0x80, unsigned high = 0xBF) {
-    return byte(i) >= low && byte(i) <= high;
-  };
-  const unsigned lead = byte(0);
-  if (lead < 0x80) return 1;
-  if (lead >= 0xC2 && lead <= 0xDF) return follows(1) ? 2 : 0;
-  // The second byte's range shuts out overlong forms, surrogates and code points past U+10FFFF.
-  if (lead >= 0xE0 && lead <= 0xEF)
-    return follows(1, lead == 0xE0 ? 0xA0 : 0x80, lead == 0xED ? 0x9F : 0xBF) && follows(2) ? 3 : 0;
-  if (lead >= 0xF0 && lead <= 0xF4) {
-    const bool second = follows(1, lead == 0xF0 ? 0x90 : 0x80, lead == 0xF4 ? 0x8F : 0xBF);
-    return second && follows(2) && follows(3) ? 4 : 0;
-  }
-  return 0;
+  namespace utf = boost::locale::utf;
+  auto end = text.begin();
+  const utf::code_point character = utf::utf_traits<char>::decode(end, text.end());
+  return character == utf::illegal || character == utf::incomplete
+             ? 0
+             : static_cast<std::size_t>(end - text.begin());
 }
 
 std::optional<std::size_t> first_invalid_utf8(std::string_view text) {

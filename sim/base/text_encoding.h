@@ -11,9 +11,8 @@ namespace stepcast {
 
 class ByteStream;
 
-/// Returns `bytes` as UTF-8 without a byte order mark. UTF-16 is recognized by its mark or, without
-/// one, by the zero byte of an ASCII first character. `file` names the text in messages. Throws
-/// Error(kInput) for UTF-32, truncated UTF-16 and unpaired surrogates.
+/// Returns `bytes` as UTF-8 without a byte order mark. UTF-16 and UTF-32 need
+/// their mark. `file` names the text in messages. Throws Error(kInput) if it cannot be decoded.
 std::string utf8_text(std::string bytes, const std::string& file);
 
 /// Returns a stream that converts `bytes` to UTF-8 as utf8_text() does, and throws the same errors.

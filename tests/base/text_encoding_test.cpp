@@ -15,8 +15,9 @@ TEST(TextEncoding, MarksAndUtf16BecomePlainUtf8) {
   EXPECT_EQ(utf8_text("\xEF\xBB\xBF{}", "f"), "{}");
   EXPECT_EQ(utf8_text("\xFF\xFE{\0}\0"s, "f"), "{}");
   EXPECT_EQ(utf8_text("\xFE\xFF\0{\0}"s, "f"), "{}");
-  EXPECT_EQ(utf8_text("{\0}\0"s, "f"), "{}");  // no byte order mark
-  EXPECT_EQ(utf8_text("\0{\0}"s, "f"), "{}");
+  EXPECT_EQ(utf8_text("\xFF\xFE\0\0{\0\0\0"s, "f"), "{");
+  EXPECT_EQ(utf8_text("\xFF\xFE"s, "f"), "");
+  EXPECT_EQ(utf8_text("\0\0\0\0log"s, "f"), "\0\0\0\0log"s);  // a log that was truncated while open
   // U+00E9, U+20AC and U+1F600 take two, three and four bytes in UTF-8.
   EXPECT_EQ(utf8_text("\xFF\xFE\xE9\0\xAC\x20\x3D\xD8\0\xDE"s, "f"),
             "\xC3\xA9\xE2\x82\xAC\xF0\x9F\x98\x80");
@@ -25,7 +26,8 @@ TEST(TextEncoding, MarksAndUtf16BecomePlainUtf8) {
 TEST(TextEncoding, WhatIsNoTextIsRefused) {
   EXPECT_THROW(utf8_text("\xFF\xFE{\0}"s, "f"), Error);      // cut
   EXPECT_THROW(utf8_text("\xFF\xFE\x3D\xD8"s, "f"), Error);  // half a pair
-  EXPECT_THROW(utf8_text("\xFF\xFE\0\0{\0\0\0"s, "f"), Error);
+  EXPECT_THROW(utf8_text("{\0}\0"s, "f"), Error);            // no byte order mark
+  EXPECT_THROW(utf8_text("\0{\0}"s, "f"), Error);
 }
 
 TEST(TextEncoding, BytesOfCodePagesAreFound) {
