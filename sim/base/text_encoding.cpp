@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <boost/locale/utf.hpp>
 #include <cerrno>
+#include <cstdint>
 #include <memory>
 #include <utility>
 
@@ -34,7 +35,11 @@ const char* declared_encoding(std::string_view head, const std::string& file) {
 }
 
 ByteStream decoded_stream(ByteStream bytes, const char* encoding) {
-  const std::shared_ptr<void> decoder(iconv_open("UTF-8", encoding), iconv_close);
+  iconv_t opened = iconv_open("UTF-8", encoding);
+  if (reinterpret_cast<std::intptr_t>(opened) == -1)
+    bytes.fail(std::string("is ") + encoding +
+               ", which this system's iconv lacks; save it as UTF-8");
+  const std::shared_ptr<void> decoder(opened, iconv_close);
   return {bytes.name(), [=](std::string& piece) mutable {
             const std::string_view units = bytes.peek(kPieceOfStream);
             if (units.empty()) return;

@@ -91,7 +91,6 @@ MODEL_ARGS:
   --swiglu: false
 )");
   const ProgramRun run = import("flags.yaml --gpus 8");
-  if (run.err.find("without YAML") != std::string::npos) GTEST_SKIP() << run.err;
   expect_run(run, 3, "flags.yaml:8: $LENGTH");
   EXPECT_EQ(import("flags.yaml --gpus 8 --set LENGTH=64").out,
             import("--gpus 8 -- --num-layers 6 --hidden-size 256 --num-attention-heads 4 "

@@ -146,7 +146,6 @@ TEST_F(InputLimits, AdaptersHaveALimitOnTargets) {
                   "base_model: Qwen/Qwen2.5-7B\nadapter: lora\nsequence_len: 512\n"
                   "lora_target_modules: [" +
                       numbered("m", ", ", 60'000) + "]\n");
-  if (run.err.find("without YAML") != std::string::npos) GTEST_SKIP() << run.err;
   EXPECT_NE(run.err.find("more than 100 different modules"), std::string::npos) << run.err;
 }
 
