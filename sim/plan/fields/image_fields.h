@@ -19,10 +19,11 @@ inline constexpr FieldRow<Training> kImageFields[] = {
         "freeze_projector", "The projector is neither trained nor adapted"),
 };
 
-inline constexpr FieldRow<Training> kImagesField = object_field<Training>(
-    "images",
-    "The [images](vision-language.md) of a sample, whose tokens count toward `seq_len`: "
-    "`{\"count\": 1, \"pixels\": 1000000}`",
-    kImageFields);
+inline constexpr FieldRow<Training> kImagesField =
+    object_field<Training>("images",
+                           "The [images](fine-tuning.md#vision-language-models) of a sample, whose "
+                           "tokens count toward `seq_len`: "
+                           "`{\"count\": 1, \"pixels\": 1000000}`",
+                           kImageFields);
 
 }  // namespace stepcast
