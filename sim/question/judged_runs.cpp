@@ -7,6 +7,7 @@
 #include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
 #include "sim/question/job_run.h"
+#include "sim/question/run_profiles.h"
 #include "sim/report/held_out.h"
 #include "sim/stepcast.h"
 
@@ -52,7 +53,9 @@ MeasuredRun judged_run(const RunScenario& run, const Report& simulated,
   if (run.is_stated) hold_out_own_run(judged.scenario, simulated);
   if (match >= JobMatch::kOtherSettings || !judged.scenario.software.measured_runs.empty())
     judged.report = predict(judged.scenario).report;
-  judged.baseline = stored_baseline(judged.scenario, simulated);
+  if (!judged.scenario.software.measured_runs.empty())
+    judged.baseline =
+        stored_baseline(judged.scenario, simulated, stored_inputs(run.source, context.library));
   return judged;
 }
 

@@ -295,11 +295,15 @@ class ExitCodes(Case):
             self.assertEqual((run["time"]["against"], round(run["time"]["ratio"], 4), run["no_fault"]),
                              ("baseline", 1.04, None))
 
-    def test_a_run_with_another_batch_is_no_baseline(self) -> None:
+    def test_a_run_with_another_batch_or_other_samples_is_no_baseline(self) -> None:
         self.stepcast(f"predict job.json --measured {self.time}s -o stored.json")
         doubled = f"--global-batch-size {2 * JOB['training']['global_batch_size']} --measured {9 * self.time}s"
         run = json.loads(self.stepcast(f"validate stored.json {doubled} --fail-if slower --json", 8).stdout)
         self.assertEqual(run["verdicts"][0]["time"]["against"], "prediction")
+        self.stepcast("predict --model qwen2.5-7b --topology h100-pcie-1 --lora --mean-length 100 --measured 0.6s "
+                      "-o short.json")
+        self.stepcast("validate short.json --measured 0.6s --fail-if slower --tolerance 1%")
+        self.stepcast("validate short.json --mean-length 900 --measured 5s --fail-if slower", 8)
 
     def test_no_output_quotes_other_text_of_a_log(self) -> None:
         step = f"{1000 * self.time:.1f} ms/step"

@@ -11,6 +11,7 @@
 #include "sim/base/output/output_path.h"
 #include "sim/base/plain_text.h"
 #include "sim/predict/load/load_scenario.h"
+#include "sim/question/run_profiles.h"
 #include "sim/scenario/written_out.h"
 #include "tools/cli/commands.h"
 #include "tools/cli/common/gpus_option.h"
@@ -147,9 +148,11 @@ void resolve_traced_job(DiagnoseArguments& arguments, const Options& options) {
   arguments.topology = job.cluster().changed_topology(options, arguments.topology, gpus);
 }
 
-void check_traced_step(const Acceptance& acceptance, const Scenario& scenario, const Report& report,
-                       Diagnosis& diagnosis) {
-  Baseline baseline = stored_baseline(scenario, report);
+void check_traced_step(const DiagnoseArguments& arguments, const Scenario& scenario,
+                       const Report& report, Diagnosis& diagnosis) {
+  const Acceptance acceptance = arguments.verdict.acceptance();
+  const ScenarioSource source{.scenario = arguments.scenario, .changes = arguments.changes};
+  Baseline baseline = stored_baseline(scenario, report, stored_inputs(source, find_library()));
   if (scenario.published.is_own) baseline.add({scenario.published.step_time});
   const CheckedVerdict traced{ranks_text({diagnosis.measured.rank}),
                               acceptance.applied_to(*diagnosis.verdict, baseline)};
@@ -197,7 +200,7 @@ int diagnose_command(const DiagnoseArguments& arguments) {
   if (!arguments.stack_file.empty())
     require_comparable_step(diagnosis, "--write-stack", other_step);
   if (arguments.verdict.is_given())
-    check_traced_step(arguments.verdict.acceptance(), *scenario, prediction->report, diagnosis);
+    check_traced_step(arguments, *scenario, prediction->report, diagnosis);
 
   if (!arguments.points_file.empty()) write_points(run, arguments.points_file);
   if (!arguments.profile_file.empty()) {

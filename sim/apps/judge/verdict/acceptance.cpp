@@ -16,17 +16,14 @@ void Baseline::add(const Baseline& other) {
     memory = other.memory;
 }
 
-Baseline stored_baseline(const Scenario& scenario, const Report& simulated) {
+Baseline stored_baseline(const Scenario& scenario, const Report& simulated,
+                         const std::string& inputs) {
   const auto settings = [](const Regime& of) {
     return std::tie(of.low_precision, of.adapters, of.offload, of.recompute);
   };
-  // A step is not proportional to its batch. Captures and the files of 0.7 do not state one.
-  const auto has_same_batch = [&](const Observation& run) {
-    const auto batch =
-        member_at(parse_json(run.inputs.empty() ? "{}" : run.inputs, run.name).root(),
-                  "scenario.training.global_batch_size");
-    return !batch || !batch->as_integer() ||
-           batch->as_integer() == scenario.training.global_batch_size;
+  const auto training_of = [](const std::string& text) {
+    const auto training = member_at(parse_json(text, "inputs").root(), "scenario.training");
+    return training ? json_or_text(*training) : "";
   };
   const Published& measured = scenario.published;
   const MemoryKind kind =
@@ -36,14 +33,23 @@ Baseline stored_baseline(const Scenario& scenario, const Report& simulated) {
   const double peak =
       has_peak ? static_cast<double>(comparable_memory(simulated, kind).value()) : 0;
   Baseline baseline;
-  for (const Observation& run : scenario.software.measured_runs)
-    if (is_same_job(run.regime, simulated.regime) &&
-        settings(run.regime) == settings(simulated.regime) && has_same_batch(run))
-      // Unlike the ratio, the throughput does not depend on the release that simulated the run.
-      baseline.add({run.tokens_per_gpu_s > 0
-                        ? Seconds(simulated.facts->tokens / run.tokens_per_gpu_s / run.regime.gpus)
-                        : simulated.step_time * run.time_ratio,
-                    Bytes(run.out_of_memory ? 0 : std::llround(peak * run.memory_ratio))});
+  for (const Observation& run : scenario.software.measured_runs) {
+    if (!is_same_job(run.regime, simulated.regime) ||
+        settings(run.regime) != settings(simulated.regime))
+      continue;
+    // Unlike the ratio, the throughput does not depend on the release that simulated the run.
+    const Seconds by_ratio = simulated.step_time * run.time_ratio;
+    const Seconds time =
+        run.tokens_per_gpu_s > 0
+            ? Seconds(simulated.facts->tokens / run.tokens_per_gpu_s / run.regime.gpus)
+            : by_ratio;
+    // A step with another batch or other samples was not measured, and is not proportional to its
+    // tokens. If both times agree, the run's settings are only spelled differently.
+    constexpr double kRounding = 0.002;
+    if (run.inputs.empty() || training_of(run.inputs) == training_of(inputs) ||
+        (run.time_ratio > 0 && std::abs(time / by_ratio - 1) < kRounding))
+      baseline.add({time, Bytes(run.out_of_memory ? 0 : std::llround(peak * run.memory_ratio))});
+  }
   return baseline;
 }
 

@@ -18,8 +18,9 @@ struct Baseline {
 };
 
 /// Returns the baseline that the stack of `scenario` has stored for its job. `simulated` is the
-/// job's prediction without the user's runs.
-Baseline stored_baseline(const Scenario& scenario, const Report& simulated);
+/// job's prediction without the user's runs, and `inputs` its Observation::inputs.
+Baseline stored_baseline(const Scenario& scenario, const Report& simulated,
+                         const std::string& inputs);
 
 inline bool has_comparable_memory(const Verdict& verdict) {
   return verdict.memory && verdict.partial_memory == PartialMemory::kNo;
