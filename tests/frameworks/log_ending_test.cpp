@@ -79,6 +79,7 @@ TEST(FieldHealth, PlaceholdersSettingsAndNamesAreNoFailure) {
                     steps = expanded_reports(line + '\n');
   for (const std::string& log :
        {steps + "best so far: accuracy: 0.0, train_loss: inf, epoch: 0\n",
+        steps + "class 3 loss: nan\nclass 4 loss: 0.9\nOverall loss: 0.9\n",
         expanded_reports("max_norm: inf\n", 1, 8) + steps,
         expanded_reports(line + "\n  \"rope_scaling\": null,\n"),
         expanded_reports(line + " | number of nan iterations: 0 | nan steps: 0 | found_inf 0\n"),
@@ -93,7 +94,7 @@ TEST(FieldHealth, PlaceholdersSettingsAndNamesAreNoFailure) {
 
 TEST(FieldHealth, AScriptMayStopAtItsFirstNan) {
   const std::string line = "step $n(1) step_time 2.0s mse 3.1\n";
-  for (const char* last : {"MSE is nan, stopping training\n", "mse is inf\n", "Mse: nan\n"}) {
+  for (const char* last : {"MSE is nan, stopping training\n", "mse is inf\n"}) {
     EXPECT_EQ(warning_codes(measured_text(expanded_reports(line) + last)), "loss_missing") << last;
     EXPECT_EQ(warning_codes(measured_text(expanded_reports(line, 1, 15) + last +
                                           expanded_reports(line, 16, 30))),
@@ -189,6 +190,7 @@ TEST(LogEnding, ALogIsComparedWithAnyTotalThatItStates) {
        {std::pair(expanded_reports("step $n(10,-10)/300" + rest), ""),
         {expanded_reports("step $n(10)/320" + rest), "stops at step 300 of 320"},
         {"total steps: 300\n" + expanded_reports("step $n(10)" + rest), ""},
+        {"total_warmup_steps: 500\n" + expanded_reports("step $n(10)" + rest), ""},
         {"total steps: 500\n" + expanded_reports("step $n(10)" + rest), "stops at step 300 of 500"},
         {expanded_reports("step $n(1,-1)/30" + rest), ""},
         {expanded_reports("step $n(1)/31" + rest), "stops at step 30 of 31"},

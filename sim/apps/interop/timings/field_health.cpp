@@ -97,8 +97,9 @@ void HealthRecorder::add(const LogRecord& record, const LogField* counter, doubl
       // A value without a name, or with that of an earlier one, is numbered, as in "loss 2".
       place = field.meaning->name.empty() ? place + 1 : 1;
       if (!field.meaning->name.empty()) named = field.meaning;
-      if (field.kind == LogField::kNotFinite || field.kind == LogField::kInSentence) {
-        const std::string& key = field.meaning->key;
+      const std::string& key = field.meaning->key;
+      if (field.kind == LogField::kInSentence ||
+          (field.kind == LogField::kNotFinite && key.ends_with("_is"))) {
         if (last_nans_.size() >= kMaxFollowedFields) last_nans_.clear();
         last_nans_[key.substr(0, key.size() - (key.ends_with("_is") ? 3 : 0))] = record.line;
       }
@@ -149,7 +150,7 @@ std::vector<FieldHealth> HealthRecorder::finish() const {
     // A key that is always null need not be a number at all, as in "error": null.
     const bool is_unused = values.finite == 0 && !values.has_nan && has_finite_loss_;
     if (is_outdated || is_unused) health.state = FieldHealth::kFinite;
-    // A script that stops at its first NaN reports it in another line than its steps.
+    // A script that stops at its first NaN reports it in a sentence after its steps.
     if (const auto nan = last_nans_.find(health.key);
         nan != last_nans_.end() && nan->second > last_step_line_ && &values == usual &&
         values.finite >= kFewestValues && nan->second > values.last_line &&

@@ -72,7 +72,8 @@ class HealthRecorder {
   };
 
   std::unordered_map<std::uint64_t, Values> fields_;
-  /// Maps the key of each recent label of a NaN to its last line, as for "Loss is nan, stopping".
+  /// Maps the key of each recent label of a NaN in a sentence to its last line, as for "Loss is
+  /// nan, stopping".
   std::unordered_map<std::string, std::int64_t> last_nans_;
   std::int64_t records_ = 0, first_step_line_ = 0, last_step_line_ = 0;
   bool has_finite_loss_ = false;

@@ -74,10 +74,11 @@ FieldRole role_of_count(NameWords words, std::string_view label) {
                  "microbatch update updates upd up"))
     return FieldRole::kOther;
   if (before == "skipped") return FieldRole::kSkippedSteps;
-  if (has_listed_word(words, "max total") && last.ends_with('s')) return FieldRole::kTotalSteps;
-  if (has_listed_word(
-          words, "max warmup warm nan acc accum* decay save every best remaining tokens samples"))
+  if (has_listed_word(words,
+                      "warmup warm nan acc accum* decay save every best remaining tokens samples"))
     return FieldRole::kOther;
+  if (has_listed_word(words, "max total") && last.ends_with('s')) return FieldRole::kTotalSteps;
+  if (has_listed_word(words, "max")) return FieldRole::kOther;
   if (last.find("batch") != std::string::npos || is_listed(before, "micro local"))
     return before == "global" ? FieldRole::kOther : FieldRole::kBatchCounter;
   if (is_listed(before, "global opt optim* update current completed") || last == "gstep" ||
