@@ -300,6 +300,12 @@ class ExitCodes(Case):
         doubled = f"--global-batch-size {2 * JOB['training']['global_batch_size']} --measured {9 * self.time}s"
         run = json.loads(self.stepcast(f"validate stored.json {doubled} --fail-if slower --json", 8).stdout)
         self.assertEqual(run["verdicts"][0]["time"]["against"], "prediction")
+        # With this many microbatches on one GPU, the step is proportional to the batch.
+        self.stepcast("predict --model gpt2-small --topology h100 --gpus 1 --mbs 8 --global-batch-size 2048 "
+                      "--measured 8s -o linear.json")
+        run = json.loads(self.stepcast("validate linear.json --global-batch-size 4096 --measured 40s --fail-if slower "
+                                       "--json", 8).stdout)
+        self.assertEqual(run["verdicts"][0]["time"]["against"], "prediction")
         self.stepcast("predict --model qwen2.5-7b --topology h100-pcie-1 --lora --mean-length 100 --measured 0.6s "
                       "-o short.json")
         self.stepcast("validate short.json --measured 0.6s --fail-if slower --tolerance 1%")

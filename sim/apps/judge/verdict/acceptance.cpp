@@ -21,9 +21,9 @@ Baseline stored_baseline(const Scenario& scenario, const Report& simulated,
   const auto settings = [](const Regime& of) {
     return std::tie(of.low_precision, of.adapters, of.offload, of.recompute);
   };
-  const auto training_of = [](const std::string& text) {
-    const auto training = member_at(parse_json(text, "inputs").root(), "scenario.training");
-    return training ? json_or_text(*training) : "";
+  const auto stated = [](const std::string& text, std::string_view path) {
+    const auto value = member_at(parse_json(text, "inputs").root(), path);
+    return value ? json_or_text(*value) : "";
   };
   const Published& measured = scenario.published;
   const MemoryKind kind =
@@ -43,11 +43,15 @@ Baseline stored_baseline(const Scenario& scenario, const Report& simulated,
         run.tokens_per_gpu_s > 0
             ? Seconds(simulated.facts->tokens / run.tokens_per_gpu_s / run.regime.gpus)
             : by_ratio;
-    // A step with another batch or other samples was not measured, and is not proportional to its
-    // tokens. If both times agree, the run's settings are only spelled differently.
+    // A step with another batch or other samples was not measured. If the batch is the same and
+    // both times agree, the run's settings are only spelled differently.
     constexpr double kRounding = 0.002;
-    if (run.inputs.empty() || training_of(run.inputs) == training_of(inputs) ||
-        (run.time_ratio > 0 && std::abs(time / by_ratio - 1) < kRounding))
+    const auto is_same = [&](std::string_view path) {
+      return stated(run.inputs, path) == stated(inputs, path);
+    };
+    if (run.inputs.empty() || is_same("scenario.training") ||
+        (is_same("scenario.training.global_batch_size") && run.time_ratio > 0 &&
+         std::abs(time / by_ratio - 1) < kRounding))
       baseline.add({time, Bytes(run.out_of_memory ? 0 : std::llround(peak * run.memory_ratio))});
   }
   return baseline;
