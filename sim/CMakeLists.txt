@@ -16,7 +16,7 @@ if(joins_modules)
   target_link_libraries(stepcast_applications PUBLIC stepcast_simulator)
 endif()
 
-stepcast_module(sim/base LIBRARIES nlohmann_json::nlohmann_json ZLIB::ZLIB LibArchive::LibArchive)
+stepcast_module(sim/base LIBRARIES nlohmann_json::nlohmann_json ZLIB::ZLIB LibArchive::LibArchive PkgConfig::FMT)
 set_source_files_properties(base/version.cpp PROPERTIES COMPILE_DEFINITIONS STEPCAST_VERSION="${PROJECT_VERSION}")
 stepcast_module(sim/compute base)
 stepcast_module(sim/collective base)

@@ -14,7 +14,7 @@ function(fuzzed_library name)
   target_compile_options(fuzzed_${name} PRIVATE ${instrumented} -fsanitize=fuzzer-no-link)
   target_compile_definitions(fuzzed_${name} PRIVATE STEPCAST_VERSION="${PROJECT_VERSION}")
 endfunction()
-fuzzed_library(base FILES base/*.cpp LIBRARIES nlohmann_json::nlohmann_json ZLIB::ZLIB LibArchive::LibArchive)
+fuzzed_library(base FILES base/*.cpp LIBRARIES nlohmann_json::nlohmann_json ZLIB::ZLIB LibArchive::LibArchive PkgConfig::FMT)
 fuzzed_library(calibration FILES apps/fit/calibration/log_lines.cpp apps/fit/calibration/nccl_tests*.cpp network/bench/bench_ops.cpp
                LIBRARIES fuzzed_base)
 fuzzed_library(topologies FILES topology/*.cpp apps/interop/topologies/bounded_xml.cpp apps/interop/topologies/n*.cpp
