@@ -27,7 +27,7 @@
 #include "sim/predict/hardware.h"            // cost_models(), build_fabric()
 #include "sim/predict/load/load_scenario.h"  // load_scenario()
 #include "sim/predict/shared_prediction.h"   // predict() for jobs that share a cluster
-#include "sim/report/report.h"               // Report, report_table(), report_json()
+#include "sim/report/report.h"               // Report, report_table()
 
 namespace stepcast {
 

@@ -79,7 +79,7 @@ void add_parallelism(const Degrees& degrees, StepFacts& facts) {
                         (degrees.recomputes ? ", recompute" : "");
   facts.plan = lower_case(facts.plan_summary);
   facts.configuration = {
-      {"plan", facts.plan}, {"tp", tp}, {"pp", degrees.stages}, {"dp", degrees.replicas()}};
+      {"tp", tp}, {"pp", degrees.stages}, {"dp", degrees.replicas()}};
   if (cp > 1) facts.configuration.push_back({"cp", cp});
   Regime& regime = facts.regime;
   regime.tp = static_cast<double>(tp);

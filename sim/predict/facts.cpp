@@ -14,9 +14,8 @@ WorkloadFacts workload_facts(const Scenario& scenario) {
 }
 
 std::shared_ptr<const StepFacts> step_facts(const Scenario& scenario) {
-  StepFacts facts = scenario.recorded ? scenario.recorded->facts : described_step(scenario);
-  facts.warnings = note_texts(facts.coded_warnings);
-  return std::make_shared<const StepFacts>(std::move(facts));
+  return std::make_shared<const StepFacts>(scenario.recorded ? scenario.recorded->facts
+ : described_step(scenario));
 }
 
 Regime cluster_regime(const Scenario& scenario, const std::string& model) {

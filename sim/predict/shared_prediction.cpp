@@ -211,11 +211,11 @@ SharedPrediction predict(const SharedCluster& cluster, const SimulateOptions& op
   for (std::size_t id = 0; id < cluster.jobs.size(); ++id) {
     const Scenario& scenario = cluster.jobs[id].scenario;
     const Job job = lower_scenario(scenario, ProgramUse::kUnverifiedTiming);
-    const Report report = naming_file(scenario, [&] {
+    JobOutcome& outcome = result.jobs[id];
+    const Report& report = outcome.alone = naming_file(scenario, [&] {
       return make_report(scenario, job, simulate_mix(scenario, job, {}),
                          memory_report(scenario, job));
     });
-    JobOutcome& outcome = result.jobs[id];
     outcome.expected_step_time_alone = report.expected_time_of(outcome.step_time_alone);
     outcome.expected_step_time = report.expected_time_of(outcome.step_time);
     outcome.step_time_alone = std::max(outcome.step_time_alone, report.loader_time);

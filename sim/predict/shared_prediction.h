@@ -16,6 +16,7 @@ struct JobOutcome {
   /// `step_time_alone` and `step_time`, corrected for the simulator's error on similar measured
   /// runs (Report::expected_time_of()).
   Seconds expected_step_time_alone{}, expected_step_time{};
+  Report alone = {};  ///< the prediction of the job by itself
   /// Returns how many times longer a step takes on the shared cluster than when the job runs alone.
   double slowdown() const { return step_time / step_time_alone; }
 };

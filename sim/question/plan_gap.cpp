@@ -55,16 +55,13 @@ std::string plan_gap_text(const PlanGap& gap) {
          (faster.risk < kSafeChance ? "" : " (" + chance_text(faster.risk) + " of memory)");
 }
 
-void write_plan_gap(JsonWriter& json, const PlanGap& gap) {
-  json.key("faster_plan");
-  json.begin_object();
-  json.member("speedup", gap.speedup);
-  json.member("expected_step_time_s", gap.faster.expected_step_time.value());
-  json.member("summary", gap.faster.summary);
+Figures plan_gap_figures(const PlanGap& gap) {
   std::vector<std::string> settings = gap.faster.economies;
   settings.push_back(plan_setting(gap.faster.plan));
-  write_economies(json, settings);
-  json.end_object();
+  return {{"speedup", gap.speedup},
+          {"expected_step_time_s", gap.faster.expected_step_time},
+          {"summary", gap.faster.summary},
+          {"settings", settings}};
 }
 
 }  // namespace stepcast

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "sim/apps/choose/search/simple_plans.h"
-#include "sim/base/json_writer.h"
+#include "sim/base/answer/figures.h"
 #include "sim/predict/result/step_report.h"
 #include "sim/question/question.h"
 
@@ -33,7 +33,6 @@ std::optional<PlanGap> find_plan_gap(const Scenario& run, const Report& own, Sec
 /// Describes the faster plan, such as "1.43 times as fast (992 ms) with microbatch 4".
 std::string plan_gap_text(const PlanGap& gap);
 
-/// Writes `gap` as the JSON member "faster_plan".
-void write_plan_gap(JsonWriter& json, const PlanGap& gap);
+Figures plan_gap_figures(const PlanGap& gap);
 
 }  // namespace stepcast

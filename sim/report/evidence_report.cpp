@@ -144,21 +144,20 @@ void add_loader_line(const Report& report, LabeledLines& lines) {
                                          to_text(report.busy_time * report.evidence.time.factor));
 }
 
-void write_nearest_run(JsonWriter& json, const Observation& run, const Evidence& evidence) {
-  json.key("nearest_run");
-  json.begin_object();
-  json.member("name", run.name);
-  json.member("is_own", evidence.nearest_is_own);
-  json.member("distance", evidence.distance);
-  json.member("model", run.regime.model);
-  json.member("num_gpus", run.regime.gpus);
-  json.member("device", run.regime.gpu);
-  json.member("framework", run.regime.framework);
-  json.member("tokens_per_gpu_per_s", run.tokens_per_gpu_s);
-  json.member("error", 1 / run.time_ratio - 1);
-  if (run.first_ratio > 0) json.member("first_error", 1 / run.first_ratio - 1);
-  if (!run.regime.source.empty()) json.member("source", run.regime.source);
-  json.end_object();
+Datum nearest_run_figures(const Evidence& evidence) {
+  if (!evidence.nearest) return {};
+  const Observation& run = *evidence.nearest;
+  return Figures{{"name", run.name},
+                 {"is_own", evidence.nearest_is_own},
+                 {"distance", evidence.distance},
+                 {"model", run.regime.model},
+                 {"num_gpus", run.regime.gpus},
+                 {"device", run.regime.gpu},
+                 {"framework", run.regime.framework},
+                 {"tokens_per_gpu_per_s", run.tokens_per_gpu_s},
+                 {"error", 1 / run.time_ratio - 1},
+                 {"first_error", when(run.first_ratio > 0, 1 / run.first_ratio - 1)},
+                 {"source", unless_empty(run.regime.source)}};
 }
 
 }  // namespace
@@ -243,60 +242,34 @@ std::string own_runs_paragraph(const Scenario& scenario) {
   return text.empty() ? text : text + ".";
 }
 
-void write_own_runs(JsonWriter& json, const Scenario& scenario) {
-  if (scenario.software.measured_runs.empty()) return;
-  json.key("measured_runs");
-  json.begin_array();
-  for (const Observation& run : scenario.software.measured_runs) {
-    json.begin_object(JsonWriter::Layout::kOneLine);
-    json.member("name", run.name);
-    if (run.time_ratio > 0) json.member("time_ratio", run.time_ratio);
-    if (run.memory_ratio > 0) json.member("memory_ratio", run.memory_ratio);
-    json.end_object();
-  }
-  json.end_array();
+Figures own_run_figures(const Scenario& scenario) {
+  const std::vector<Figures> runs = list_of(scenario.software.measured_runs, [](const Observation& run) {
+    return Figures{{"name", run.name},
+                   {"time_ratio", when(run.time_ratio > 0, run.time_ratio)},
+                   {"memory_ratio", when(run.memory_ratio > 0, run.memory_ratio)}};
+  });
+  return {{"measured_runs", when(!runs.empty(), runs)}};
 }
 
-void write_expected_time(JsonWriter& json, const Report& report) {
-  json.member("expected_step_time_s", report.expected_step_time.value());
-  json.member("step_time_low_s", report.step_time_low.value());
-  json.member("step_time_p10_s", report.step_time_p10.value());
-  json.member("step_time_p25_s", report.step_time_p25.value());
-  json.member("step_time_p75_s", report.step_time_p75.value());
-  json.member("step_time_p90_s", report.step_time_p90.value());
-  json.member("step_time_high_s", report.step_time_high.value());
-  json.member("relative_sigma", report.relative_sigma);
-}
-
-void write_evidence(JsonWriter& json, const Report& report) {
+Figures evidence_figures(const Report& report) {
   const Evidence& evidence = report.evidence;
   const auto name_of = [](Unknown unknown) {
     return kUnknownNames[static_cast<std::size_t>(unknown)];
   };
-  json.key("evidence");
-  json.begin_object();
-  json.member("own_runs", evidence.own_runs);
-  json.member("has_near_run", evidence.has_near_run());
-  json.member("measured_share", measured_step_share(report));
-  json.member("measure_next", next_to_measure(report).first);
-  write_facts(json, evidence_notes(report).facts);
-  if (evidence.nearest) write_nearest_run(json, *evidence.nearest, evidence);
-  json.member("network_load", report.regime.network_load);
-  json.member("cpu_load", report.regime.cpu_load);
+  const auto unknown = [&](const UnknownPart& part) {
+    return Figures{{"name", name_of(part.unknown)}, {"relative_sigma", part.sigma}, {"factor", part.factor}};
+  };
   const std::optional<Unknown> limit = close_limit(report.regime);
-  json.key("close_limit");
-  limit ? json.value(name_of(*limit)) : json.null();
-  json.key("unknowns");
-  json.begin_array();
-  for (const UnknownPart& part : evidence.unknowns) {
-    json.begin_object(JsonWriter::Layout::kOneLine);
-    json.member("name", name_of(part.unknown));
-    json.member("relative_sigma", part.sigma);
-    json.member("factor", part.factor);
-    json.end_object();
-  }
-  json.end_array();
-  json.end_object();
+  return {{"own_runs", evidence.own_runs},
+          {"has_near_run", evidence.has_near_run()},
+          {"measured_share", measured_step_share(report)},
+          {"measure_next", next_to_measure(report).first},
+          fact_figures(evidence_notes(report).facts),
+          {"nearest_run", nearest_run_figures(evidence)},
+          {"network_load", report.regime.network_load},
+          {"cpu_load", report.regime.cpu_load},
+          {"close_limit", limit ? Datum(name_of(*limit)) : nullptr},
+          {"unknowns", list_of(evidence.unknowns, unknown)}};
 }
 
 }  // namespace stepcast

@@ -3,7 +3,7 @@
 
 #include <string>
 
-#include "sim/base/json_writer.h"
+#include "sim/base/answer/figures.h"
 #include "sim/predict/result/step_report.h"
 
 namespace stepcast {
@@ -40,13 +40,10 @@ LabeledLines own_run_lines(const Scenario& scenario);
 /// Returns a paragraph that lists the user's measured runs from which the prediction was corrected,
 /// or "" if there are none.
 std::string own_runs_paragraph(const Scenario& scenario);
-/// Writes the user's measured runs, if there are any, as the JSON member "measured_runs".
-void write_own_runs(JsonWriter& json, const Scenario& scenario);
+/// Returns the list "measured_runs", if the user has any.
+Figures own_run_figures(const Scenario& scenario);
 
-/// Writes the JSON members for the expected step time and its prediction intervals.
-void write_expected_time(JsonWriter& json, const Report& report);
-/// Writes the JSON member "evidence", which describes the measured runs that support the prediction
-/// and the sources of its uncertainty.
-void write_evidence(JsonWriter& json, const Report& report);
+/// Describes the measured runs that support the prediction, and the sources of its uncertainty.
+Figures evidence_figures(const Report& report);
 
 }  // namespace stepcast

@@ -1,9 +1,7 @@
 #include "sim/report/facts_report.h"
 
 #include <algorithm>
-#include <variant>
 
-#include "sim/base/messages/message_json.h"
 #include "sim/base/quantity_text.h"
 
 namespace stepcast {
@@ -38,9 +36,10 @@ std::string sites_text(const SitesReport& sites) {
 
 }  // namespace
 
-void write_facts(JsonWriter& json, std::span<const Fact> facts) {
-  for (const Fact& fact : facts)
-    std::visit([&](const auto& value) { json.member(fact.key, value); }, fact.value);
+Figures fact_figures(std::span<const Fact> facts) {
+  Figures figures;
+  for (const Fact& fact : facts) figures.add(fact.key, fact.value);
+  return figures;
 }
 
 LabeledLines feature_lines(const Report& report) {
@@ -58,19 +57,18 @@ LabeledLines feature_lines(const Report& report) {
   return lines;
 }
 
-void write_features(JsonWriter& json, const Report& report) {
+Figures feature_figures(const Report& report) {
+  Figures all;
   for (const FeatureFacts& feature : report.facts->features) {
     if (!has_times(report) && !feature.explains_memory) continue;
-    json.key(feature.key);
-    json.begin_object();
-    write_facts(json, feature.values);
-    for (const StepAmount& amount : feature.amounts) {
-      if (!has_times(report) || amount.key.empty()) continue;
-      json.member(amount.key, amount.per_step / report.step_time.value());
-      json.member("expected_" + amount.key, amount.per_step / report.expected_step_time.value());
-    }
-    json.end_object();
+    Figures figures = fact_figures(feature.values);
+    for (const StepAmount& amount : feature.amounts)
+      if (has_times(report) && !amount.key.empty())
+        figures.add({{"expected_" + amount.key, amount.per_step / report.expected_step_time.value()},
+                     {"simulated", Figures{{amount.key, amount.per_step / report.step_time.value()}}}});
+    all.add(feature.key, figures);
   }
+  return all;
 }
 
 LabeledLines exchange_lines(const Report& report) {
@@ -99,22 +97,11 @@ std::string memory_assumptions_text(const WorkloadFacts& facts) {
   return text.empty() ? text : text + ".";
 }
 
-void write_memory_assumptions(JsonWriter& json, const WorkloadFacts& facts) {
-  if (facts.memory_assumptions.empty()) return;
-  json.key("assumptions");
-  json.begin_object();
+Figures memory_assumption_figures(const WorkloadFacts& facts) {
+  Figures topics;
   for (const MemoryAssumption& assumption : facts.memory_assumptions)
-    json.member(assumption.topic, assumption.text);
-  json.end_object();
-}
-
-void write_warnings(JsonWriter& json, std::span<const std::string> warnings,
-                    std::span<const Note> notes) {
-  json.key("warnings");
-  json.begin_array();
-  for (const std::string& warning : warnings) json.value(warning);
-  json.end_array();
-  write_coded_notes(json, "coded_notes", notes);
+    topics.add(assumption.topic, assumption.text);
+  return {{"assumptions", when(!topics.all().empty(), topics)}};
 }
 
 }  // namespace stepcast

@@ -80,18 +80,16 @@ void add_host_lines(Document& document, const Scenario& scenario, const Report& 
     document.line("optimizer", cpu_optimizer_text(scenario, report));
 }
 
-void write_host_memory(JsonWriter& json, const StageMemory& stage) {
-  if (stage.on_host == Bytes(0)) return;
-  json.member("host_memory_bytes", stage.on_host.value());
-  json.member("host_memory_low_bytes", stage.on_host_low.value());
-  json.member("host_memory_high_bytes", stage.on_host_high.value());
-  json.member("host_capacity_bytes", stage.host_capacity.value());
-  json.member("host_out_of_memory_chance", host_out_of_memory_chance(stage));
-  json.key("host_memory_parts");
-  json.begin_object(JsonWriter::Layout::kOneLine);
-  for (const HostPart& part : kHostParts)
-    json.member(part.key, (stage.host_parts.*part.size).value());
-  json.end_object();
+Figures host_memory_figures(const StageMemory& stage) {
+  if (stage.on_host == Bytes(0)) return {};
+  Figures parts;
+  for (const HostPart& part : kHostParts) parts.add(part.key, stage.host_parts.*part.size);
+  return {{"host_memory_bytes", stage.on_host},
+          {"host_memory_low_bytes", stage.on_host_low},
+          {"host_memory_high_bytes", stage.on_host_high},
+          {"host_capacity_bytes", stage.host_capacity},
+          {"host_out_of_memory_chance", host_out_of_memory_chance(stage)},
+          {"host_memory_parts", parts}};
 }
 
 }  // namespace stepcast

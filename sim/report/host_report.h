@@ -3,8 +3,8 @@
 
 #include <string>
 
+#include "sim/base/answer/figures.h"
 #include "sim/base/document/document.h"
-#include "sim/base/json_writer.h"
 #include "sim/predict/result/step_report.h"
 
 namespace stepcast {
@@ -22,7 +22,7 @@ std::string host_parts_text(const StageMemory& stage);
 /// optimizer, where they apply.
 void add_host_lines(Document& document, const Scenario& scenario, const Report& report);
 
-/// Writes the members on host memory of a stage that uses any.
-void write_host_memory(JsonWriter& json, const StageMemory& stage);
+/// Returns no figures for a stage that uses no host memory.
+Figures host_memory_figures(const StageMemory& stage);
 
 }  // namespace stepcast

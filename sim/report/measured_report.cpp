@@ -48,39 +48,35 @@ LabeledLines published_lines(const Scenario& scenario, const Report& report) {
                                     100 * (report.expected_step_time / published.step_time - 1))}};
 }
 
-void write_measured(JsonWriter& json, const Scenario& scenario, const Report& report) {
-  const Published& measured = scenario.published;
-  if (!measured.is_own) return;
-  json.key("measured");
-  json.begin_object();
-  if (measured.step_time > Seconds(0)) {
-    json.member("step_time_s", measured.step_time.value());
-    json.member("error", report.step_time / measured.step_time - 1);
-    json.member("expected_error", report.expected_step_time / measured.step_time - 1);
-    json.member("within_interval", verdict_of(measured, report).time_outcome() == Outcome::kInside);
+Figures measured_figures(const Scenario& scenario, const Report& report) {
+  const Published& run = scenario.published;
+  Figures figures;
+  if (run.step_time > Seconds(0))
+    figures = {{"step_time_s", run.step_time},
+               {"expected_error", report.expected_step_time / run.step_time - 1},
+               {"simulated", Figures{{"error", report.step_time / run.step_time - 1}}}};
+  if (!run.is_own) {
+    figures.add({{"peak_memory_bytes", when(run.peak_memory > Bytes(0), run.peak_memory)}, {"source", run.source}});
+    return {{"published", when(!run.source.empty(), figures)}};
   }
-  if (measured.steps > 0) json.member("steps", measured.steps);
-  if (measured.step_time_p90 > Seconds(0)) {
-    json.member("step_time_p10_s", measured.step_time_p10.value());
-    json.member("step_time_p90_s", measured.step_time_p90.value());
-  }
-  if (measured.out_of_memory) json.member("out_of_memory", true);
-  const auto write_memory = [&](Bytes size, MemoryKind kind) {
-    if (size == Bytes(0)) return;
+  const auto memory = [&](Bytes size, MemoryKind kind) -> Figures {
+    if (size == Bytes(0)) return {};
     const Bytes predicted = corrected_memory(report, kind, scenario.software.measured_runs);
-    json.key(std::string(kMemoryKindNames[static_cast<std::size_t>(kind)]) + "_memory");
-    json.begin_object(JsonWriter::Layout::kOneLine);
-    json.member("measured_bytes", size.value());
-    json.member("predicted_bytes", predicted.value());
-    json.member("error", predicted / size - 1);
-    json.end_object();
+    return {{std::string(kMemoryKindNames[static_cast<std::size_t>(kind)]) + "_memory",
+             Figures{{"measured_bytes", size}, {"predicted_bytes", predicted}, {"error", predicted / size - 1}}}};
   };
-  write_memory(measured.peak_memory, measured.memory_kind);
-  if (measured.memory_kind != MemoryKind::kReserved || measured.peak_memory == Bytes(0))
-    write_memory(measured.reserved_memory, MemoryKind::kReserved);
-  if (measured.memory_rank >= 0) json.member("memory_rank", measured.memory_rank);
-  json.member("source", measured.source);
-  json.end_object();
+  const bool has_range = run.step_time_p90 > Seconds(0);
+  figures.add({{"within_interval", when(run.step_time > Seconds(0), verdict_of(run, report).time_outcome() == Outcome::kInside)},
+               {"steps", when(run.steps > 0, run.steps)},
+               {"step_time_p10_s", when(has_range, run.step_time_p10)},
+               {"step_time_p90_s", when(has_range, run.step_time_p90)},
+               {"out_of_memory", when(run.out_of_memory, true)},
+               // If both figures are reserved memory, the peak replaces the other.
+               memory(run.reserved_memory, MemoryKind::kReserved),
+               memory(run.peak_memory, run.memory_kind),
+               {"memory_rank", when(run.memory_rank >= 0, run.memory_rank)},
+               {"source", run.source}});
+  return {{"measured", figures}};
 }
 
 }  // namespace stepcast

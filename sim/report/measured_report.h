@@ -3,8 +3,8 @@
 
 #include <string>
 
+#include "sim/base/answer/figures.h"
 #include "sim/base/document/document.h"
-#include "sim/base/json_writer.h"
 #include "sim/predict/result/step_report.h"
 
 namespace stepcast {
@@ -17,8 +17,8 @@ LabeledLines measured_lines(const Scenario& scenario, const Report& report, Deta
 /// Returns the line that compares `report` with the scenario's published step time, if it has one.
 LabeledLines published_lines(const Scenario& scenario, const Report& report);
 
-/// Writes the comparison of the prediction with the scenario's `measured` values as the JSON member
-/// "measured". Writes nothing if the scenario has no such values.
-void write_measured(JsonWriter& json, const Scenario& scenario, const Report& report);
+/// Returns the comparison with the scenario's run as the object "measured" or "published", if the
+/// scenario has such a run.
+Figures measured_figures(const Scenario& scenario, const Report& report);
 
 }  // namespace stepcast

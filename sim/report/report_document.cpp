@@ -4,6 +4,7 @@
 #include <array>
 #include <functional>
 
+#include "sim/base/answer/answer.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
 #include "sim/base/text/human_text.h"
@@ -94,25 +95,6 @@ std::string loads_text(const HotLink& link) {
   return text;
 }
 
-void add_hot_links(Document& document, const std::vector<HotLink>& links) {
-  if (links.empty()) return;
-  document.page_heading("Busiest links");
-  document.paragraph("busiest links (bandwidth utilization over the whole step)");
-  document.figure("links");
-  if (document.shows(Detail::kPage)) {
-    Table table{{text_column("link"), "busy", "links with this load", text_column("traffic")}};
-    for (const HotLink& link : links)
-      table.add({link.name, printed("%.1f %%", 100 * link.busy), std::to_string(link.alike),
-                 loads_text(link)});
-    return document.table(std::move(table));
-  }
-  for (const HotLink& link : links)
-    document.line(printed("  %5.1f %%", 100 * link.busy),
-                  link.name + (link.alike > 1 ? ", one of " + std::to_string(link.alike) : "") +
-                      ": " + loads_text(link),
-                  ", ");
-}
-
 /// Formats the reserved memory of the most loaded stage with its 90 % interval, such as "61 GiB (90
 /// %: 52 GiB to 72 GiB)".
 std::string reserved_text(const Report& report) {
@@ -172,11 +154,12 @@ void add_speed(Document& document, const Scenario& scenario, const Report& repor
         (report.route_draws > 1 ? printed("median of %d seeds, most of them ", report.route_draws)
                                 : "mean collisions; most hash seeds simulate to ") +
             to_text(report.draws_from) + " to " + to_text(report.draws_to));
-  for (const std::string& note : report.network_notes) document.line("network", note);
-  if (!report.network_profile_note.empty() && !warns_of_slow_fabric(scenario, report))
-    document.line("network", report.network_profile_note);
-  if (!report.warning.empty()) document.line("warning", report.warning);
-  for (const Problem& caveat : report.facts->doubts) document.line("warning", caveat.text());
+  for (const Note& note : report.notes)
+    if (is_network_note(note)) {
+      document.line("network", note.text);
+      document.explains(note.code);
+    }
+  document.place_warnings();
   if (report.num_nodes > 1 || report.idle_gpus > 0)
     document.line("placement", placement_text(scenario));
   if (report.facts->tokens > 0)
@@ -328,6 +311,25 @@ void add_memory_details(Document& document, const Scenario& scenario, const Repo
 
 }  // namespace
 
+void add_hot_links(Document& document, const std::vector<HotLink>& links) {
+  if (links.empty()) return;
+  document.page_heading("Busiest links");
+  document.paragraph("busiest links (bandwidth utilization over the whole step)");
+  document.figure("links");
+  if (document.shows(Detail::kPage)) {
+    Table table{{text_column("link"), "busy", "links with this load", text_column("traffic")}};
+    for (const HotLink& link : links)
+      table.add({link.name, printed("%.1f %%", 100 * link.busy), std::to_string(link.alike),
+                 loads_text(link)});
+    return document.table(std::move(table));
+  }
+  for (const HotLink& link : links)
+    document.line(printed("  %5.1f %%", 100 * link.busy),
+                  link.name + (link.alike > 1 ? ", one of " + std::to_string(link.alike) : "") +
+                      ": " + loads_text(link),
+                  ", ");
+}
+
 void add_peak(Document& document, const Report& report) {
   constexpr std::size_t kTensorsOnScreen = 5;
   const StageMemory& fullest = report.memory[report.fullest_stage];
@@ -392,22 +394,15 @@ Document memory_document(const Scenario& scenario, const Report& report, Detail 
   return document;
 }
 
-std::string report_table(const Scenario& scenario, const Report& report) {
-  Document document(Detail::kUsual, kReportWidth);
+Document details_document(const Scenario& scenario, const Report& report, Detail detail) {
+  Document document(detail, kReportWidth);
   add_step_sections(document, scenario, report);
-  return to_text(document);
+  return document;
 }
 
-std::string memory_table(const Scenario& scenario, const Report& report) {
-  Document document(Detail::kUsual, kReportWidth);
-  add_memory_details(document, scenario, report);
-  return to_text(document);
-}
-
-std::string hot_links_text(const std::vector<HotLink>& links) {
-  Document document(Detail::kUsual, kReportWidth);
-  add_hot_links(document, links);
-  return to_text(document);
+std::string report_table(const Scenario& scenario, const Report& report) {
+  const auto details = [&](Detail detail) { return details_document(scenario, report, detail); };
+  return to_text(document_of({.schema = "", .figures = noted(report.notes), .document = details}, Detail::kVerbose));
 }
 
 std::string peak_table(const Report& report) {

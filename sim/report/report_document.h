@@ -21,8 +21,14 @@ Document report_document(const Scenario& scenario, const Report& report, Detail 
 /// detail.
 void add_step_details(Document& document, const Scenario& scenario, const Report& report);
 
+/// Returns only those sections.
+Document details_document(const Scenario& scenario, const Report& report, Detail detail);
+
 /// Returns the document for a memory-only report, as produced by memory_report().
 Document memory_document(const Scenario& scenario, const Report& report, Detail detail);
+
+/// Adds the links that limit first, their utilization, and the traffic that they carry.
+void add_hot_links(Document& document, const std::vector<HotLink>& links);
 
 /// Adds a table of the largest tensors that are allocated when the most loaded stage reaches its
 /// peak memory.

@@ -1,30 +1,37 @@
-// The report for programs: one document, keys end in their unit. tools/manual/json-output.md lists
-// the keys.
+// The figures of a prediction, which every answer about a job shares. A figure outside an object
+// "simulated" is the one that the text prints. tools/manual/json-output.md lists the keys.
 #pragma once
 
-#include <functional>
 #include <string>
-#include <string_view>
+#include <vector>
 
+#include "sim/base/answer/figures.h"
 #include "sim/predict/result/step_report.h"
 
 namespace stepcast {
 
-inline constexpr std::string_view kResultSchema = "stepcast.result/1";
+inline constexpr const char* kResultSchema = "stepcast.result/2";
 
-/// `more` writes further members behind those of the report.
-std::string report_json(
-    const Scenario& scenario, const Job& job, const Simulation& simulation, const Report& report,
-    const std::function<void(JsonWriter&)>& more = [](JsonWriter&) {},
-    std::string_view schema = kResultSchema);
+/// Returns "plan", which a scenario can hold unchanged, "plan_text" and the parallel degrees.
+Figures plan_figures(const Plan& plan);
 
-/// The key "hot_links", of this document and of others.
-void write_hot_links(JsonWriter& json, const std::vector<HotLink>& links);
+/// Returns the expected step time with its intervals, and the simulated one.
+Figures step_time_figures(const Report& report);
 
-/// The memory keys of the same document.
-std::string memory_json(const Scenario& scenario, const Report& report);
+/// Returns what every row about a predicted job has: its time, throughput, memory and cost, and its
+/// notes. The scenario's plan is not read, so a search may pass a scenario without a plan.
+Figures job_figures(const Scenario& scenario, const Report& report);
 
-/// Writes the member "run" of a report that has one.
-void write_run(JsonWriter& json, const Scenario& scenario, const Report& report);
+/// Returns all figures of a prediction.
+Figures report_figures(const Scenario& scenario, const Job& job, const Simulation& simulation,
+                       const Report& report);
+
+/// Returns the figures of the configuration and the memory, for a report without times.
+Figures memory_figures(const Scenario& scenario, const Report& report);
+
+Figures hot_link_figures(const HotLink& link);
+
+/// Returns the duration and cost of the whole run, or an absent value if `report` has no run.
+Datum run_figures(const Scenario& scenario, const Report& report);
 
 }  // namespace stepcast

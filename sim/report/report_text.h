@@ -8,12 +8,8 @@
 namespace stepcast {
 
 std::string report_table(const Scenario& scenario, const Report& report);
-/// The memory part alone: what was asked for, every stage, and the peak.
-std::string memory_table(const Scenario& scenario, const Report& report);
 /// Returns "MFU 41.2 %, HFU 43.0 %; 408 TFLOP/s per GPU", for the expected step.
 std::string utilization_text(const Report& report);
-/// Links that limit first, how busy they are, and whose bytes they carry.
-std::string hot_links_text(const std::vector<HotLink>& links);
 /// The largest buffers at the peak of the fullest stage.
 std::string peak_table(const Report& report);
 

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
 #include "sim/base/text/shown_unit.h"
 #include "sim/predict/result/network_notes.h"
@@ -12,7 +11,6 @@
 #include "sim/report/facts_report.h"
 #include "sim/report/host_report.h"
 #include "sim/report/measured_report.h"
-#include "sim/report/weak_grounds.h"
 
 namespace stepcast {
 namespace {
@@ -38,8 +36,7 @@ bool lacks_only_host_memory(const Report& report) {
 }
 
 /// Adds what a page shows below its title: the job, the headline figures and the cautions.
-void add_page_opening(Document& document, const Scenario& scenario, const Report& report,
-                      const std::vector<Note>& warnings) {
+void add_page_opening(Document& document, const Scenario& scenario, const Report& report) {
   document.begin_group("job");
   const std::string& plan = report.facts->plan_summary;  // A replayed trace has no plan.
   document.paragraph(plan.empty() ? report.facts->description
@@ -51,16 +48,8 @@ void add_page_opening(Document& document, const Scenario& scenario, const Report
   if (report.fit == Fit::kDoesNotFit)
     document.paragraph("This plan would run out of " + memory +
                        " memory. Its time and cost assume that it had enough.");
-  document.input_warnings(scenario.coded_input_warnings);
-  document.input_warnings(warnings);
   document.end_group();
-}
-
-std::vector<Note> warnings_of_step(const Scenario& scenario, const Report& report) {
-  std::vector<Note> warnings;
-  for (const Problem& caveat : report.facts->doubts) warnings.push_back(warning_note(caveat));
-  warnings.insert(warnings.end(), report.coded_limits.begin(), report.coded_limits.end());
-  return with_notes(std::move(warnings), further_weak_grounds(scenario, report));
+  document.place_warnings();
 }
 
 void add_fit_condition(Document& document, const Report& report) {
@@ -100,8 +89,7 @@ void add_step_answer(Document& document, const Scenario& scenario, const Report&
                  (lacks_only_host_memory(report) ? " in host memory." : "."));
   // A page has the speed, the memory and the run in its cards.
   const bool is_page = document.shows(Detail::kPage);
-  const std::vector<Note> warnings = warnings_of_step(scenario, report);
-  is_page ? add_page_opening(document, scenario, report, warnings)
+  is_page ? add_page_opening(document, scenario, report)
           : add_job_lines(document, scenario, report);
   for (const FeatureFacts& feature : facts.features) {
     // The "counted" line tells how the batch size of a captured script was determined. The user
@@ -119,12 +107,14 @@ void add_step_answer(Document& document, const Scenario& scenario, const Report&
   add_optional_lines(document, Need::kHigh, published_lines(scenario, report));
   add_optional_lines(document, Need::kHigh, decisive_evidence_lines(report));
   add_optional_lines(document, Need::kMedium, exchange_lines(report));
-  for (const Note& note : report.coded_network_notes)
-    document.optional(note.code == kLosslessCode ? Need::kLow : Need::kHigh)
-        .line("network", note.text);
+  for (const Note& note : report.notes)
+    if (is_network_note(note) && note.code != kNetworkProfileCode) {
+      document.optional(note.code == kLosslessCode ? Need::kLow : Need::kEssential).line("network", note.text);
+      document.explains(note.code);
+    }
   document.lines(more);
   if (is_page) return;
-  add_warnings(document, warnings);
+  document.place_warnings();
   document.gap();
   std::vector<Share> shares = report.compute;
   shares.insert(shares.end(), report.idle.begin(), report.idle.end());
@@ -155,13 +145,7 @@ void add_memory_answer(Document& document, const Scenario& scenario, const Repor
   add_assumed_memory(document, *report.facts);
   document.lines(measured_lines(scenario, report, Detail::kUsual));
   add_optional_lines(document, Need::kHigh, own_run_lines(scenario));
-  // Only these warnings concern the memory.
-  for (const Note& warning : report.coded_warnings)
-    if (is_listed(warning.code,
-                  "ignored_settings long_sequences_on_unsloth setting_decides_fit "
-                  "vision_tower_unused rescaled_capture memory_growth allocator_option_ignored "
-                  "optimizer_not_stepped several_gpus_as_one inference_omitted"))
-      document.line("warning", warning.text);
+  document.place_warnings();
   document.gap();
   document.table(memory_bars(fullest));
 }

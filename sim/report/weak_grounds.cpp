@@ -98,7 +98,7 @@ std::vector<Note> with_notes(std::vector<Note> notes, std::span<const WeakGround
   return notes;
 }
 
-std::vector<WeakGround> further_weak_grounds(const Scenario& scenario, const Report& report) {
+std::vector<Note> notes_of(const Scenario& scenario, const Report& report) {
   std::vector<WeakGround> grounds = weak_grounds(scenario, report);
   // Drop the warning that the software stack was calibrated only on other GPU generations
   // (kUnfittedGpu). stack_warning() already adds it to Report::warnings, along with similar
@@ -106,7 +106,7 @@ std::vector<WeakGround> further_weak_grounds(const Scenario& scenario, const Rep
   std::erase_if(grounds, [](const WeakGround& ground) {
     return ground.code == WeakGround::Code::kUnfittedGpu;
   });
-  return grounds;
+  return with_notes(report.notes, grounds);
 }
 
 void write_weak_grounds(JsonWriter& json, std::span<const WeakGround> grounds) {

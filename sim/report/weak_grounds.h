@@ -42,9 +42,8 @@ std::vector<WeakGround> weak_grounds(const Scenario& scenario, const Report& rep
 /// caveat's machine-readable code.
 std::vector<Note> with_notes(std::vector<Note> notes, std::span<const WeakGround> grounds);
 
-/// Returns the reasons to distrust the prediction `report` (see weak_grounds()), except those that
-/// Report::warnings already contains.
-std::vector<WeakGround> further_weak_grounds(const Scenario& scenario, const Report& report);
+/// Returns the notes of `report`, and a warning for each of its weak grounds that they lack.
+std::vector<Note> notes_of(const Scenario& scenario, const Report& report);
 
 /// Writes the member "weak_grounds", a list of objects with "code" and "text".
 void write_weak_grounds(JsonWriter& json, std::span<const WeakGround> grounds);

@@ -124,14 +124,10 @@ struct Scenario {
   /// have no meaning.
   std::shared_ptr<const RecordedStep> recorded;
   /// The warnings about the files and flags that gave this scenario, which results repeat.
-  std::vector<std::string> input_warnings;
-  std::vector<Note> coded_input_warnings = {};  ///< `input_warnings` with their codes
+  std::vector<Note> coded_input_warnings = {};
 
-  /// Appends to `input_warnings` and `coded_input_warnings`, unless they have the note.
   void add_input_warning(const Note& note) {
-    if (std::ranges::count(coded_input_warnings, note) > 0) return;
-    input_warnings.push_back(note.text);
-    coded_input_warnings.push_back(note);
+    if (std::ranges::count(coded_input_warnings, note) == 0) coded_input_warnings.push_back(note);
   }
 };
 

@@ -93,7 +93,6 @@ struct StepFacts : WorkloadFacts {
   /// for this workload.
   Grade stack_grade = Grade::kAssumed;
   double stack_sigma = 0;
-  std::vector<std::string> warnings;  ///< warnings about limitations of the prediction
   std::vector<Problem> doubts;        ///< inputs that are likely mistakes
   /// Whether the programs declare their buffers, which is required to predict memory.
   bool has_memory = true;
@@ -109,14 +108,7 @@ struct StepFacts : WorkloadFacts {
   /// byte counts (operator_kernel.h). It is the fraction of their time that was estimated instead
   /// of measured.
   double profiled_share = 0, untimed_operator_share = 1;
-  /// The entries of `warnings`, each with its machine-readable code.
-  std::vector<Note> coded_warnings = {};
-
-  /// Appends to `warnings` and `coded_warnings`.
-  void add_warning(const Note& note) {
-    warnings.push_back(note.text);
-    coded_warnings.push_back(note);
-  }
+  std::vector<Note> coded_warnings = {};  ///< what the prediction does not cover
 };
 
 }  // namespace stepcast

@@ -108,13 +108,13 @@ std::string groups_text(const std::vector<std::int64_t>& first_gpus) {
 }
 
 /// A row as it is printed.
-struct Figures {
+struct BenchFigures {
   std::int64_t ranks = 0, first_gpu = 0;
   double alone_us = 0, time_us = 0, slowdown = 1;
   double alone_busbw = 0, algbw = 0, busbw = 0;  ///< GB/s
 };
 
-Figures figures_of(const CollectiveSetup& setup, const ConcurrentBench& bench,
+BenchFigures figures_of(const CollectiveSetup& setup, const ConcurrentBench& bench,
                    const AlikeGroups& row) {
   const auto& group = bench.groups()[row.first];
   const double factor = busbw_factor(setup.op, static_cast<int>(group.size()));
@@ -139,7 +139,7 @@ std::string to_json(const CollectiveSetup& setup, const std::string& split,
   json.key("results");
   json.begin_array();
   for (const AlikeGroups& row : table.rows) {
-    const Figures figures = figures_of(setup, bench, row);
+    const BenchFigures figures = figures_of(setup, bench, row);
     json.begin_object(JsonWriter::Layout::kOneLine);
     json.member("size_bytes", row.size);
     json.member("groups", row.count);
@@ -177,7 +177,7 @@ std::string to_table(const CollectiveSetup& setup, const std::string& split,
   text += printed("#%15s %7s %6s %9s %9s %9s %12s %12s %12s %10s %9s\n", "(B)", "", "", "", "", "",
                   "(us)", "(us)", "(GB/s)", "(GB/s)", "");
   for (const AlikeGroups& row : table.rows) {
-    const Figures figures = figures_of(setup, bench, row);
+    const BenchFigures figures = figures_of(setup, bench, row);
     text += printed(
         "%16lld %7lld %6lld %9lld %9s %9s %12.2f %12.2f %12.2f %10.2f %9.3f\n",
         static_cast<long long>(row.size), static_cast<long long>(row.count),

@@ -23,7 +23,7 @@ namespace {
 
 struct ExplainArguments : FormatArguments {
   ScenarioArguments scenario;
-  std::string against, page;
+  std::string against;
   bool checks = false;
 };
 
@@ -112,10 +112,6 @@ void add_explain(Options& options, std::function<int()>& run) {
   options.add("--against", arguments->against,
               "compare with another scenario, or a plan such as \"tp 4, pp 2\": shows how much "
               "each bandwidth or compute rate alone must change for the slower one to win");
-  options
-      .add("--report", arguments->page,
-           "write a self-contained HTML report with the table as a chart")
-      .writes_file();
   options.add(
       "--check", arguments->checks,
       "for a captured script: capture it again with each edit, and write a patch for git apply "

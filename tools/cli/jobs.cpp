@@ -1,23 +1,20 @@
+#include <fmt/format.h>
+
 #include <algorithm>
-#include <cstdio>
 #include <memory>
 #include <utility>
 
 #include "sim/base/copy_json.h"
-#include "sim/base/document/table.h"
-#include "sim/base/json_writer.h"
-#include "sim/base/messages/message_json.h"
 #include "sim/base/plain_text.h"
-#include "sim/base/printed.h"
-#include "sim/base/quantity_text.h"
 #include "sim/question/judged_runs.h"
 #include "sim/question/measurements.h"
 #include "sim/report/evidence_report.h"
-#include "sim/report/facts_report.h"
+#include "sim/report/report_document.h"
 #include "sim/report/report_json.h"
-#include "sim/report/report_text.h"
+#include "sim/report/weak_grounds.h"
 #include "sim/stepcast.h"
 #include "tools/cli/commands.h"
+#include "tools/cli/common/answer.h"
 #include "tools/cli/common/memory_fit.h"
 #include "tools/cli/common/progress.h"
 #include "tools/cli/common/trace_file.h"
@@ -25,74 +22,66 @@
 namespace stepcast::cli {
 namespace {
 
-struct JobsArguments {
+struct JobsArguments : FormatArguments {
   std::vector<std::string> files;
   std::string trace;
   std::vector<std::string> measured, measured_as, changes;
   bool fold = true;
-  bool json = false;
   bool ignore_memory = false;
 };
 
 std::string gpus_text(const std::vector<std::uint32_t>& gpus) {
   const auto [first, last] = std::ranges::minmax(gpus);
-  const std::string range = std::to_string(first) + "-" + std::to_string(last);
-  return last - first + 1 == gpus.size() ? range : std::to_string(gpus.size()) + " of " + range;
+  return last - first + 1 == gpus.size() ? fmt::format("{}-{}", first, last)
+                                         : fmt::format("{} of {}-{}", gpus.size(), first, last);
 }
 
-std::string to_table(const SharedCluster& cluster, const SharedPrediction& prediction) {
-  std::string text = "# " + cluster.name + ": " + counted(std::ssize(cluster.jobs), "job") +
-                     " on " + cluster.topology.name + "\n";
-  Table table{.columns = {text_column("job"), "GPUs", "start", "steps", "alone", "together",
-                          "slowdown", text_column("grade")},
-              .indent = 0};
-  for (std::size_t id = 0; id < cluster.jobs.size(); ++id) {
-    const ClusterJob& job = cluster.jobs[id];
-    const JobOutcome& outcome = prediction.jobs[id];
-    table.add({job.name, gpus_text(job.gpus), to_text(job.start), std::to_string(job.steps),
-               to_text(outcome.expected_step_time_alone), to_text(outcome.expected_step_time),
-               printed("%.4f", outcome.expected_step_time / outcome.expected_step_time_alone),
-               std::string(name_of(outcome.grade))});
-  }
-  text += to_text(table);
-  if (const std::string runs = own_runs_paragraph(cluster.jobs.front().scenario); !runs.empty())
-    text += runs + "\n";
-  return text + hot_links_text(prediction.hot_links);
+Figures outcome_figures(const ClusterJob& job, const JobOutcome& outcome) {
+  return {{"name", job.name},
+          {"scenario", job.scenario.name},
+          {"num_gpus", job.gpus.size()},
+          {"first_gpu", job.gpus.front()},
+          {"gpus_text", gpus_text(job.gpus)},
+          {"start_s", job.start},
+          {"steps", job.steps},
+          {"expected_step_time_alone_s", outcome.expected_step_time_alone},
+          {"expected_step_time_s", outcome.expected_step_time},
+          {"slowdown", outcome.expected_step_time / outcome.expected_step_time_alone},
+          {"grade", name_of(outcome.grade)},
+          {"simulated", Figures{{"step_time_alone_s", outcome.step_time_alone},
+                                {"step_time_s", outcome.step_time},
+                                {"slowdown", outcome.slowdown()}}},
+          row_name(job.name),
+          noted(notes_of(job.scenario, outcome.alone))};
 }
 
-std::string to_json(const SharedCluster& cluster, const SharedPrediction& prediction,
-                    const Notes& notes) {
-  JsonWriter json;
-  json.begin_object();
-  json.member("schema", "stepcast.jobs/1");
-  json.member("name", cluster.name);
-  json.member("topology", cluster.topology.name);
-  json.key("jobs");
-  json.begin_array();
-  for (std::size_t id = 0; id < cluster.jobs.size(); ++id) {
-    const ClusterJob& job = cluster.jobs[id];
-    const JobOutcome& outcome = prediction.jobs[id];
-    json.begin_object();
-    json.member("name", job.name);
-    json.member("scenario", job.scenario.name);
-    json.member("num_gpus", static_cast<std::int64_t>(job.gpus.size()));
-    json.member("first_gpu", static_cast<std::int64_t>(job.gpus.front()));
-    json.member("start_s", job.start.value());
-    json.member("steps", static_cast<std::int64_t>(job.steps));
-    json.member("step_time_alone_s", outcome.step_time_alone.value());
-    json.member("step_time_s", outcome.step_time.value());
-    json.member("expected_step_time_alone_s", outcome.expected_step_time_alone.value());
-    json.member("expected_step_time_s", outcome.expected_step_time.value());
-    json.member("slowdown", outcome.slowdown());
-    json.member("grade", name_of(outcome.grade));
-    json.end_object();
-  }
-  json.end_array();
-  write_hot_links(json, prediction.hot_links);
-  write_own_runs(json, cluster.jobs.front().scenario);
-  write_warnings(json, notes.warnings());
-  json.end_object();
-  return json.text();
+Answer jobs_answer(const SharedCluster& cluster, const SharedPrediction& prediction) {
+  std::vector<Figures> jobs;
+  for (std::size_t id = 0; id < cluster.jobs.size(); ++id)
+    jobs.push_back(outcome_figures(cluster.jobs[id], prediction.jobs[id]));
+  const auto document = [&, jobs](Detail detail) {
+    Document text(detail);
+    text.title(fmt::format("{}: {} on {}", cluster.name, counted(std::ssize(jobs), "job"), cluster.topology.name));
+    text.table(table_of(jobs, {{"name", "job"},
+                               {"gpus_text", "GPUs"},
+                               {"start_s", "start"},
+                               {"steps", "steps"},
+                               {"expected_step_time_alone_s", "alone"},
+                               {"expected_step_time_s", "together"},
+                               {"slowdown", "slowdown", [](double ratio) { return fmt::format("{:.4f}", ratio); }},
+                               {"grade", "grade"}}));
+    text.paragraph(own_runs_paragraph(cluster.jobs.front().scenario));
+    add_hot_links(text, prediction.hot_links);
+    return text;
+  };
+  return {.schema = "stepcast.jobs/2",
+          .figures = {{"name", cluster.name},
+                      {"topology", cluster.topology.name},
+                      {"jobs", jobs},
+                      {"hot_links", list_of(prediction.hot_links, hot_link_figures)},
+                      own_run_figures(cluster.jobs.front().scenario)},
+          .rows = "jobs",
+          .document = document};
 }
 
 SharedPrediction predict_aloud(const SharedCluster& cluster, bool ignore_memory,
@@ -124,40 +113,27 @@ std::string shared_cluster_of(const std::vector<std::string>& files, const Libra
   if (files.size() == 1) return files.front();
   const std::string topology = topology_argument({files.front(), {}}, library);
   const Topology cluster = load_topology(topology, library);
-  JsonWriter json;
-  json.begin_object();
-  json.member("name", "on consecutive nodes");
-  json.key("topology");
-  copy_json(json, parse_json_or_text(topology));
-  json.key("jobs");
-  json.begin_array();
+  std::vector<Figures> jobs;
   std::int64_t first_gpu = 0;
   for (const std::string& file : files) {
     const Scenario job = load_scenario(file, library);
     if (load_topology(topology_argument({file, {}}, library), library) != cluster)
       throw Error(ErrorKind::kInput, file + ": its topology differs from that of " + files.front() +
                                          "; give all jobs the same one");
-    json.begin_object();
-    const bool is_repeated = std::ranges::count(files, file) > 1;
-    json.member("name", is_repeated ? file + " from GPU " + std::to_string(first_gpu) : file);
-    json.member("scenario", file);
     // The nodes of the job's own topology have only the GPUs that its placement uses.
     const std::int64_t used = job.topology.node.gpus;
     const std::int64_t idle = can_leave_gpus_idle(cluster) ? cluster.node.gpus - used : 0;
-    std::int64_t gpu = 0;
-    json.key("gpus");
-    json.begin_array();
+    std::vector<std::int64_t> gpus;
     for (std::int64_t rank = 0; rank < num_ranks(job); ++rank)
-      json.value(gpu = first_gpu + rank + rank / used * idle);
-    json.end_array();
-    json.end_object();
+      gpus.push_back(first_gpu + rank + rank / used * idle);
+    const bool is_repeated = std::ranges::count(files, file) > 1;
+    jobs.push_back({{"name", is_repeated ? fmt::format("{} from GPU {}", file, first_gpu) : file},
+                    {"scenario", file}, {"gpus", gpus}});
     first_gpu = 0;
-    for (const NodeGroup& group : cluster.groups_for(gpu + 1))
+    for (const NodeGroup& group : cluster.groups_for(gpus.back() + 1))
       first_gpu += group.num_nodes * group.node.gpus;
   }
-  json.end_array();
-  json.end_object();
-  return json.text();
+  return json_text(Figures{{"name", "on consecutive nodes"}, {"topology", parse_json_or_text(topology)}, {"jobs", jobs}});
 }
 
 /// Adds those of `runs` to `stored` that it lacks.
@@ -191,7 +167,7 @@ int jobs_command(const JobsArguments& arguments) {
   const SharedPrediction prediction = predict_aloud(cluster, arguments.ignore_memory, options);
   if (options.spans)
     write_trace_file(prediction.job, prediction.together.trace, {}, arguments.trace);
-  print(arguments.json ? to_json(cluster, prediction, notes) : to_table(cluster, prediction));
+  print_answer(jobs_answer(cluster, prediction), arguments);
   return 0;
 }
 
@@ -207,7 +183,7 @@ void add_jobs(Options& options, std::function<int()>& run) {
       .required();
   declare_profile(options, arguments->changes);
   declare_measured(options, arguments->measured, arguments->measured_as);
-  options.add("--json", arguments->json, "print JSON instead of the table");
+  arguments->declare_format(options);
   options
       .add("--trace", arguments->trace,
            "write a Chrome trace (.json or .json.gz) of all jobs together")

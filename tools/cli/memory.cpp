@@ -21,7 +21,7 @@ struct MemoryArguments : FormatArguments {
 };
 
 constexpr Mode kMemory = {.name = "the memory",
-                          .reads = {kScenarioFlags, "--json --verbose --tokens"},
+                          .reads = {kScenarioFlags, "--json --verbose --report --csv --tokens"},
                           .ignores = {kWholeRunFlags}};
 /// Elsewhere, the number of samples decides the longest one.
 constexpr Mode kCapturedMemory = {.name = "the memory of a capture",
@@ -29,11 +29,10 @@ constexpr Mode kCapturedMemory = {.name = "the memory of a capture",
                                   .ignores = {kWholeRunFlags, "--samples"}};
 
 /// `search` is the command that looks for a plan, or empty if the job needs none.
-void print_memory(Document document, const Workload& workload,
-                  const std::vector<std::string>& search, const Options& options) {
+Document with_next_command(Document document, const std::vector<std::string>& search, const Options& options) {
   add_next_command(document, search.empty() ? "Predict the step" : "Find a plan",
                    search.empty() ? job_command("predict", options, true) : search, "--verbose");
-  print(answer_text(document, workload.source().notes));
+  return document;
 }
 
 int memory_command(const MemoryArguments& arguments, const Options& options) {
@@ -46,9 +45,9 @@ int memory_command(const MemoryArguments& arguments, const Options& options) {
   if (workload.kind() == WorkloadKind::kRl) {  // Its report has the memory of each phase.
     const RlScenario scenario = with_tokens(workload, arguments.scenario.tokens()).rl();
     const RlPrediction prediction = predict_rl_with_progress(scenario);
-    arguments.json ? print(rl_json(scenario, prediction))
-                   : print_memory(rl_memory_document(scenario, prediction, arguments.detail()),
-                                  workload, job_command("search", options, false), options);
+    print(arguments.json ? rl_json(scenario, prediction)
+                         : answer_text(with_next_command(rl_memory_document(scenario, prediction, arguments.detail()),
+                                  job_command("search", options, false), options), workload.source().notes));
     return 0;
   }
   Scenario scenario = workload.scenario();
@@ -79,9 +78,10 @@ int memory_command(const MemoryArguments& arguments, const Options& options) {
   std::vector<std::string> search;
   if (report.fit == Fit::kDoesNotFit && !scenario.recorded && !unsearchable_field(scenario))
     search = plan_search_command(options, scenario.training.global_batch_size);
-  arguments.json ? print(memory_json(scenario, report))
-                 : print_memory(memory_document(scenario, report, arguments.detail()), workload,
-                                search, options);
+  const auto document = [&](Detail detail) {
+    return with_next_command(memory_document(scenario, report, detail), search, options);
+  };
+  print_answer({.schema = "stepcast.memory/2", .figures = memory_figures(scenario, report), .document = document}, arguments);
   return 0;
 }
 

@@ -8,7 +8,6 @@
 #include "sim/apps/html/pages/rl_page.h"
 #include "sim/apps/judge/verdict/assessment_report.h"
 #include "sim/apps/rl/rl/rl_report.h"
-#include "sim/base/csv/csv_line.h"
 #include "sim/base/output/output_path.h"
 #include "sim/question/measurements.h"
 #include "sim/question/plan_gap.h"
@@ -80,18 +79,6 @@ std::optional<PlanGap> plan_gap_aloud(const PredictArguments& arguments, const W
   const Activity activity("looking for a faster plan");
   return find_plan_gap(workload.source(), workload.library(), report,
                        arguments.scenario.open_economies());
-}
-
-/// The columns have the names of those of a search.
-std::string step_csv(const Scenario& scenario, const Report& report) {
-  return csv_line({"num_gpus", "plan", "step_time_s", "expected_step_time_s", "step_time_low_s",
-                   "step_time_high_s", "reserved_memory_bytes", "rent_per_step_usd"}) +
-         csv_line(
-             {std::to_string(scenario.num_gpus), report.facts->plan,
-              number_text(report.step_time.value()), number_text(report.expected_step_time.value()),
-              number_text(report.step_time_low.value()), number_text(report.step_time_high.value()),
-              std::to_string(report.memory[report.fullest_stage].reserved.value()),
-              number_text(report.rent_per_step.value())});
 }
 
 std::string more_of_a_step() {
@@ -181,10 +168,9 @@ constexpr Mode kRlStep = {
     .advice = "--report shows its phases",
     .rejection = ErrorKind::kUnsupported};
 
-Document step_document(const PredictArguments& arguments, const Scenario& scenario,
-                       const Report& report, std::span<const Assessment> runs,
-                       const LabeledLines& more, const Options& flags, bool is_searched) {
-  Document document = judged_step_document(scenario, report, runs, arguments.detail(), more);
+/// Adds what only a terminal shows after the answer for a step.
+void add_step_ending(Document& document, const PredictArguments& arguments, const Scenario& scenario,
+                     const Report& report, std::span<const Assessment> runs, const Options& flags, bool is_searched) {
   if (arguments.memory) {
     document.gap();
     add_peak(document, report);
@@ -196,7 +182,6 @@ Document step_document(const PredictArguments& arguments, const Scenario& scenar
     add_next_command(document, "Find the bottleneck", job_command("explain", flags, true),
                      "--verbose, --report " + unused_file_name("run", ".html") +
                          ". For an exit code: --fail-if slower");
-  return document;
 }
 
 /// A described or captured step reads every flag. Returns the exit code.
@@ -234,7 +219,6 @@ int predict_step(const PredictArguments& arguments, const Workload& workload,
   Prediction& prediction =
       latest_prediction().emplace(predict_aloud(scenario, arguments, slow.options, has_run));
   const UnevenSteps uneven = uneven_steps_aloud(even, slow, prediction.report, asked);
-  const Report as_simulated = prediction.report;  // JSON lists idle time by where ranks wait.
   if (!asked.slow.empty()) prediction.report.idle = uneven.idle;
   const Report& report = prediction.report;
   const Workload job = with_tokens(workload, arguments.scenario.tokens());
@@ -255,9 +239,6 @@ int predict_step(const PredictArguments& arguments, const Workload& workload,
         {{"option", unsaved}}));
   if (!outputs.quote.empty())
     outputs.freeze(job, unsaved.empty() ? report.step_time : predict(even).report.step_time);
-  if (!arguments.page.empty())
-    write_output(arguments.page, report_page(scenario, prediction, slow.options, more, shown));
-  if (!arguments.csv.empty()) write_output(arguments.csv, step_csv(scenario, report));
   if (!arguments.links.empty())
     write_output(arguments.links, links_csv(*prediction.simulation.traffic, report.step_time));
   if (!arguments.flows.empty())
@@ -265,22 +246,26 @@ int predict_step(const PredictArguments& arguments, const Workload& workload,
   const std::string remark =
       unsaved.empty() ? quote_remark(source.scenario, library, source.changes, report.step_time)
                       : "";
-  if (arguments.json) {
-    if (!remark.empty()) print_note(source_note("snapshot", remark, {{"file", source.scenario}}));
-    print(report_json(scenario, prediction.job, prediction.simulation, as_simulated,
-                      [&](JsonWriter& json) {
+  if (!remark.empty()) more.emplace_back("snapshot", remark);
+  Answer answer = prediction_answer(scenario, prediction, slow.options, more, shown);
+  answer.figures.add({written([&](JsonWriter& json) {
+                        json.begin_object();
                         write_uneven_steps(json, asked, uneven);
-                        if (gap) write_plan_gap(json, *gap);
                         write_assessments(json, runs);
-                      }));
-  } else {
-    if (!remark.empty()) more.emplace_back("snapshot", remark);
-    if (shown.empty() && arguments.verdict.is_given())
-      print(wrap_text(runs.front().judgement->headline, 0));
-    print(answer_text(
-        step_document(arguments, scenario, report, shown, more, flags, source.has_searched_plan),
-        source.notes));
-  }
+                        json.end_object();
+                      }),
+                      {"faster_plan", gap ? plan_gap_figures(*gap) : Datum()}});
+  if (!remark.empty())
+    answer.figures.notes.push_back(source_note("snapshot", remark, {{"file", source.scenario}}));
+  answer.document = [&, of_step = answer.document](Detail detail) {
+    Document document = of_step(detail);
+    if (detail != Detail::kPage)
+      add_step_ending(document, arguments, scenario, report, shown, flags, source.has_searched_plan);
+    return document;
+  };
+  if (!arguments.json && shown.empty() && arguments.verdict.is_given())
+    print(wrap_text(runs.front().judgement->headline, 0));
+  print_answer(answer, arguments);
   if (!outputs.output.empty()) warn_if_failure_is_not_saved(runs, scenario.published);
   outputs.save(job, launch);
   return code;

@@ -6,21 +6,21 @@
 #include <utility>
 
 #include "sim/apps/html/pages/report_page.h"
-#include "sim/base/json_writer.h"
+#include "sim/report/report_document.h"
 #include "sim/stepcast.h"
 #include "tools/cli/commands.h"
+#include "tools/cli/common/answer.h"
 #include "tools/cli/common/progress.h"
 #include "tools/cli/common/scenario_arguments.h"
 
 namespace stepcast::cli {
 namespace {
 
-struct ReplayArguments {
-  std::string prefix, topology, groups, page;
+struct ReplayArguments : FormatArguments {
+  std::string prefix, topology, groups;
   ClusterArguments cluster;
   Changes changes;
   std::int64_t gpus = 0;  ///< 0: as many as the traces have ranks
-  bool json = false;
 };
 
 TracedJob read_traces_with_progress(const std::string& prefix, const ReplayArguments& arguments,
@@ -55,19 +55,16 @@ int replay_command(const ReplayArguments& arguments) {
   const Scenario scenario = replayed_scenario(
       std::move(traced), std::filesystem::path(prefix).filename(), arguments.topology, library);
   const Prediction prediction = predict_with_progress(scenario, !arguments.page.empty());
-  const Report& report = prediction.report;
-  if (!arguments.page.empty()) write_output(arguments.page, report_page(scenario, prediction));
-  const auto write_trace_figures = [&](JsonWriter& json) {
-    Seconds compute(0);
-    for (const Share& share : report.compute) compute += share.time;
-    json.member("nodes", nodes);
-    json.member("cpu_nodes", cpu_nodes);
-    json.member("compute_s", compute.value());
-    json.member("network_grade", name_of(scenario.network_profile.grade));
+  Seconds compute(0);
+  for (const Share& share : prediction.report.compute) compute += share.time;
+  Answer answer = prediction_answer(scenario, prediction);
+  answer.schema = "stepcast.replay/2";
+  answer.figures.add({{"nodes", nodes}, {"cpu_nodes", cpu_nodes}, {"compute_s", compute},
+                      {"network_grade", name_of(scenario.network_profile.grade)}});
+  answer.document = [&, of_step = answer.document](Detail detail) {
+    return detail == Detail::kPage ? of_step(detail) : details_document(scenario, prediction.report, detail);
   };
-  print(arguments.json ? report_json(scenario, prediction.job, prediction.simulation, report,
-                                     write_trace_figures, "stepcast.replay/1")
-                       : report_table(scenario, report));
+  print_answer(answer, arguments);
   return 0;
 }
 
@@ -90,9 +87,7 @@ void add_replay(Options& options, std::function<int()>& run) {
   declare_set(options, arguments->changes, /*is_job=*/false);
   options.add("--groups", arguments->groups,
               "a file with the ranks of each process group (default: NAME.groups.json)");
-  options.add("--json", arguments->json, "print JSON instead of the table");
-  options.add("--report", arguments->page, "write a self-contained HTML report with charts")
-      .writes_file();
+  arguments->declare_format(options);
   run = [arguments, &options] {
     arguments->topology = arguments->cluster.changed_topology(options, arguments->topology,
                                                               arguments->gpus, arguments->changes);

@@ -32,8 +32,8 @@ namespace {
 constexpr std::array<std::string_view, 4> kApart = {"live", "profile", "serve", "worker"};
 
 /// Returns the command line of a request such as {"arguments": ["predict", "mine.json", "--json"],
-/// "folder": "/home/me"}, and makes that folder the current directory.
-std::vector<std::string> words_of(const JsonDocument& request) {
+/// "folder": "/home/me"}, makes that folder the current directory, and reads "display".
+std::vector<std::string> words_of(const JsonDocument& request, bool& wants_display) {
   Problems problems;
   Fields fields(request.root(), problems);
   std::vector<std::string> words{"stepcast"};
@@ -47,6 +47,7 @@ std::vector<std::string> words_of(const JsonDocument& request) {
   if (words.size() == 1 && problems.empty())
     fields.reject("arguments", "must be an array of strings: [\"predict\", \"mine.json\"]");
   const std::string folder = fields.text("folder", "");
+  wants_display = fields.boolean("display", false);
   // Only the Python module sends "fields", which are not part of the documented protocol.
   const auto merged = fields.child("fields");
   fields.finish();
@@ -62,59 +63,51 @@ std::vector<std::string> words_of(const JsonDocument& request) {
   return words;
 }
 
-struct Answer {
-  int exit_code = 0;
-  std::string output, message;
-  std::vector<Note> notes;
-  std::vector<Problem> problems = {};
-  std::string displaced = {};
-};
-
-Answer answer(std::string line, const std::filesystem::path& first_folder) {
-  const PrintedText printed;
-  // Restore the initial working directory, so that a request without "folder" does not inherit the
-  // previous request's.
-  std::error_code gone;
-  std::filesystem::current_path(first_folder, gone);
-  try {
-    const JsonDocument request = parse_json(std::move(line), "request");
-    // These two requests refer to the last search. Only `stepcast serve` sends them, and they are
-    // not part of the documented protocol.
-    if (!request.root().member("arguments")) {
-      if (const auto prices = request.root().member("prices"))
-        return {.output = reprice_kept_comparison(*prices), .message = "", .notes = {}};
-      if (const auto row = request.root().member("kept_row"))
-        return {.output = scenario_of_kept_row(row->as_integer().value_or(0)),
-                .message = "",
-                .notes = {}};
-    }
-    std::vector<std::string> words = words_of(request);
-    std::vector<char*> pointers;
-    for (std::string& word : words) pointers.push_back(word.data());
-    pointers.push_back(nullptr);
-    const int exit_code = run_naming_flags(static_cast<int>(words.size()), pointers.data());
-    return {.exit_code = exit_code,
-            .output = printed.text(),
-            .message = "",
-            .notes = printed.notes(),
-            .displaced = printed.displaced_answer()};
-  } catch (...) {
-    Failure failure = failure_of(std::current_exception());
-    if (failure.problems.empty()) failure.problems = Error(failure.kind, failure.text).problems();
-    return {.exit_code = static_cast<int>(failure.kind),
-            .output = printed.text(),
-            .message = failure.text,
-            .notes = printed.notes(),
-            .problems = std::move(failure.problems)};
-  }
-}
-
 /// Returns the notes of kind kAssumption, formatted as they are printed in a terminal.
 std::string assumptions_text(const std::vector<Note>& notes) {
   std::string text;
   for (const Note& note : notes)
     if (note.kind == Note::Kind::kAssumption) text += note_text(note);
   return text;
+}
+
+/// Runs `request`, and returns its exit code.
+int run_request(const JsonDocument& request, PrintedText& printed) {
+  // These two requests refer to the last search. Only `stepcast serve` sends them, and they are not
+  // part of the documented protocol.
+  if (!request.root().member("arguments")) {
+    if (const auto prices = request.root().member("prices"))
+      return print_to(stdout, reprice_kept_comparison(*prices)), 0;
+    if (const auto row = request.root().member("kept_row"))
+      return print_to(stdout, scenario_of_kept_row(row->as_integer().value_or(0))), 0;
+  }
+  std::vector<std::string> words = words_of(request, printed.wants_display);
+  std::vector<char*> pointers;
+  for (std::string& word : words) pointers.push_back(word.data());
+  pointers.push_back(nullptr);
+  return run_naming_flags(static_cast<int>(words.size()), pointers.data());
+}
+
+Figures response_to(std::string line) {
+  PrintedText printed;
+  int exit_code = 0;
+  Failure failure{};
+  try {
+    exit_code = run_request(parse_json(std::move(line), "request"), printed);
+  } catch (...) {
+    failure = failure_of(std::current_exception());
+    if (failure.problems.empty()) failure.problems = Error(failure.kind, failure.text).problems();
+    exit_code = static_cast<int>(failure.kind);
+  }
+  return {{"exit_code", exit_code},
+          {"output", printed.text()},
+          {"answer", when(failure.problems.empty(), unless_empty(printed.displaced_answer()))},
+          {"text", unless_empty(printed.display_text)},
+          {"html", unless_empty(printed.display_html)},
+          {"message", failure.text},
+          {"assumed", assumptions_text(printed.notes())},
+          {"notes", list_of(printed.notes(), note_figures)},
+          {"problems", list_of(failure.problems, problem_figures)}};
 }
 
 /// Returns standard input as a new stream, and leaves an empty one in its place. A command that
@@ -140,17 +133,10 @@ int worker_command() {
   std::error_code gone;
   const std::filesystem::path folder = std::filesystem::current_path(gone);
   for (std::string line; read_request(requests, line);) {
-    const Answer given = answer(line, folder);
+    // A request without "folder" must not inherit the previous request's.
+    std::filesystem::current_path(folder, gone);
     JsonWriter json(JsonWriter::Layout::kOneLine);
-    json.begin_object();
-    json.member("exit_code", given.exit_code);
-    json.member("output", given.output);
-    if (!given.displaced.empty()) json.member("answer", given.displaced);
-    json.member("message", given.message);
-    json.member("assumed", assumptions_text(given.notes));
-    write_coded_notes(json, "notes", given.notes);
-    write_coded_problems(json, "problems", given.problems);
-    json.end_object();
+    Datum(response_to(line)).write(json);
     print(json.text());
     publish_outputs();
     abort_if_interrupted();

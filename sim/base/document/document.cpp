@@ -1,5 +1,9 @@
 #include "sim/base/document/document.h"
 
+#include <fmt/format.h>
+
+#include "sim/base/document/screen.h"
+
 namespace stepcast {
 namespace {
 
@@ -45,6 +49,44 @@ struct BlockText {
 };
 
 }  // namespace
+
+bool Document::has_explained(const std::string& code) const {
+  return std::ranges::count(explained_, code) > 0;
+}
+
+void Document::insert_warnings(const std::vector<std::string>& texts) {
+  constexpr std::size_t kMaxLines = 6;
+  if (texts.empty()) return;
+  std::vector<Block> added;
+  std::size_t lines = 0;
+  for (const std::string& text : texts) {
+    lines += screen_lines_of(wrap_text(text, margin_));
+    if (!added.empty() && lines > kMaxLines && !shows(Detail::kVerbose)) {
+      added.emplace_back(Line{"warning", fmt::format("--verbose shows {} more", texts.size() - added.size()),
+                              " ", warnings_width_});
+      break;
+    }
+    added.push_back(shows(Detail::kPage) ? Block(Paragraph{"Warning: " + text, " ", warnings_width_})
+                                         : Block(Line{"warning", text, " ", warnings_width_}));
+  }
+  if (shows(Detail::kPage)) {
+    added.emplace(added.begin(), Group{"cautions"});
+    added.emplace_back(Group{""});
+  }
+  const auto begins_details = [](const Block& block) { return std::holds_alternative<Details>(block); };
+  const auto details =
+      static_cast<std::size_t>(std::ranges::find_if(blocks_, begins_details) - blocks_.begin());
+  const std::size_t usual = std::min(details, shows(Detail::kPage) ? 1 : ending_at_);
+  const auto at = static_cast<std::ptrdiff_t>(warnings_at_ == SIZE_MAX ? usual : warnings_at_);
+  blocks_.insert(blocks_.begin() + at, added.begin(), added.end());
+  needs_.insert(needs_.begin() + at, added.size(), Need::kEssential);
+  if (ending_at_ != SIZE_MAX) ending_at_ += added.size();
+}
+
+void Document::remove_ending() {
+  blocks_.resize(std::min(ending_at_, blocks_.size()));
+  needs_.resize(blocks_.size());
+}
 
 std::string to_text(const Document::Block& block, std::size_t margin) {
   return std::visit(BlockText{margin}, block);

@@ -8,6 +8,7 @@
 //   std::fputs(to_text(document).c_str(), stdout);
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <string>
@@ -119,6 +120,22 @@ class Document {
     add(Command{std::move(label), std::move(words)});
   }
   void table(Table table) { add(std::move(table)); }
+  /// Marks the place of the warnings, unless an earlier call has. By default, they precede the details and the ending; on a
+  /// page, they follow the title.
+  void place_warnings() {
+    if (warnings_at_ == SIZE_MAX) warnings_at_ = blocks_.size(), warnings_width_ = width_;
+  }
+  /// Declares that the document states the notes with `code` in its own words.
+  void explains(std::string code) { explained_.push_back(std::move(code)); }
+  bool has_explained(const std::string& code) const;
+  /// Inserts `texts` at the place of the warnings. A short answer has only the first few.
+  void insert_warnings(const std::vector<std::string>& texts);
+  /// Begins the advice on further commands, which only a terminal shows.
+  void begin_ending() {
+    ending_at_ = std::min(ending_at_, blocks_.size());
+    gap();
+  }
+  void remove_ending();
   /// Adds the warnings about a command's inputs, but only to an HTML page. In a terminal, they are
   /// printed to stderr instead.
   void input_warnings(const std::vector<Note>& warnings) {
@@ -150,6 +167,9 @@ class Document {
   std::vector<Block> blocks_;
   std::vector<Need> needs_;
   Need next_need_ = Need::kEssential;
+  std::size_t warnings_at_ = SIZE_MAX, ending_at_ = SIZE_MAX;  ///< indices into `blocks_`
+  std::size_t warnings_width_ = kTextWidth;
+  std::vector<std::string> explained_;
 };
 
 /// Renders one block as terminal text. In a labeled line, the text after the label starts at column

@@ -1,33 +1,47 @@
 #include "sim/base/messages/message_json.h"
 
-#include "sim/base/json_list.h"
-
 namespace stepcast {
 namespace {
 
-void write_message_fields(JsonWriter& json, const MessageFields& fields) {
-  json.key("fields");
-  json.begin_object();
-  for (const MessageField& field : fields) json.member(field.name, field.value);
-  json.end_object();
+Figures field_figures(const MessageFields& fields) {
+  Figures figures;
+  for (const MessageField& field : fields) figures.add(field.name, field.value);
+  return figures;
 }
 
 }  // namespace
 
-void write_coded_notes(JsonWriter& json, std::string_view key, std::span<const Note> notes) {
+Figures note_figures(const Note& note) {
   constexpr std::string_view kKindNames[] = {"assumption", "source", "warning"};
-  json.key(key);
-  json.begin_array();
-  for (const Note& note : notes) {
-    json.begin_object(JsonWriter::Layout::kOneLine);
-    json.member("kind", kKindNames[static_cast<std::size_t>(note.kind)]);
-    json.member("code", note.code);
-    json.member("text", note.text);
-    write_message_fields(json, note.fields);
-    json.member("option", note.option);
-    json.end_object();
-  }
-  json.end_array();
+  return {{"kind", kKindNames[static_cast<std::size_t>(note.kind)]},
+          {"code", note.code},
+          {"text", note.text},
+          {"fields", field_figures(note.fields)},
+          {"option", note.option}};
+}
+
+Figures remedy_figures(const ProblemRemedy& remedy) {
+  return {{"text", remedy.text}, {"settings", remedy.settings}};
+}
+
+Figures problem_figures(const Problem& problem) {
+  return {{"file", problem.file},
+          {"line", problem.line},
+          {"column", problem.column},
+          {"path", problem.path},
+          {"text", problem.text()},
+          {"code", problem.code},
+          {"related", problem.related},
+          {"fields", field_figures(problem.fields)},
+          {"remedies", list_of(problem.remedies, remedy_figures)}};
+}
+
+void write_members(JsonWriter& json, const Figures& figures) {
+  for (const Figure& figure : figures.all()) json.key(figure.key), figure.value.write(json);
+}
+
+void write_coded_notes(JsonWriter& json, std::string_view key, std::span<const Note> notes) {
+  write_members(json, {{std::string(key), list_of(notes, note_figures)}});
 }
 
 void write_warnings(JsonWriter& json, std::span<const Note> warnings) {
@@ -39,39 +53,12 @@ void write_warnings(JsonWriter& json, std::span<const Note> warnings) {
 }
 
 void write_problem_values(JsonWriter& json, const Problem& problem) {
-  json.member("code", problem.code);
-  write_list(json, "related", problem.related);
-  write_message_fields(json, problem.fields);
-  write_remedies(json, problem.remedies);
+  for (const char* key : {"code", "related", "fields", "remedies"})
+    write_members(json, {{key, problem_figures(problem).at(key)}});
 }
 
 void write_remedies(JsonWriter& json, std::span<const ProblemRemedy> remedies) {
-  json.key("remedies");
-  json.begin_array();
-  for (const ProblemRemedy& remedy : remedies) {
-    json.begin_object();
-    json.member("text", remedy.text);
-    write_list(json, "settings", remedy.settings);
-    json.end_object();
-  }
-  json.end_array();
-}
-
-void write_coded_problems(JsonWriter& json, std::string_view key,
-                          std::span<const Problem> problems) {
-  json.key(key);
-  json.begin_array();
-  for (const Problem& problem : problems) {
-    json.begin_object(JsonWriter::Layout::kOneLine);
-    json.member("file", problem.file);
-    json.member("line", problem.line);
-    json.member("column", problem.column);
-    json.member("path", problem.path);
-    json.member("text", problem.text());
-    write_problem_values(json, problem);
-    json.end_object();
-  }
-  json.end_array();
+  write_members(json, {{"remedies", list_of(remedies, remedy_figures)}});
 }
 
 }  // namespace stepcast

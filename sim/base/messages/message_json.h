@@ -1,31 +1,25 @@
-// Writes notes (assumptions and warnings) and problems (errors) as JSON, with their
+// The figures of notes (assumptions and warnings) and problems (errors), with their
 // machine-readable codes. See tools/manual/json-output.md.
 #pragma once
 
 #include <span>
 #include <string_view>
 
+#include "sim/base/answer/figures.h"
 #include "sim/base/error.h"
-#include "sim/base/json_writer.h"
 #include "sim/base/messages/note.h"
 
 namespace stepcast {
 
-/// Writes the member `key`, a list of objects with "kind", "code", "text", "fields" and "option".
+Figures note_figures(const Note& note);
+Figures problem_figures(const Problem& problem);
+Figures remedy_figures(const ProblemRemedy& remedy);
+
+/// These serve the commands that do not return an Answer yet.
+void write_members(JsonWriter& json, const Figures& figures);
 void write_coded_notes(JsonWriter& json, std::string_view key, std::span<const Note> notes);
-
-/// Writes `warnings` as two JSON members: "warnings" lists only their texts, and "coded_notes" has
-/// the format of write_coded_notes().
 void write_warnings(JsonWriter& json, std::span<const Note> warnings);
-
-/// Writes the "code", "related", "fields" and "remedies" of `problem` into the JSON object that
-/// `json` has open.
 void write_problem_values(JsonWriter& json, const Problem& problem);
 void write_remedies(JsonWriter& json, std::span<const ProblemRemedy> remedies);
-
-/// Writes the member `key`, a list of objects with "file", "line", "column", "path", "text" and the
-/// members of write_problem_values().
-void write_coded_problems(JsonWriter& json, std::string_view key,
-                          std::span<const Problem> problems);
 
 }  // namespace stepcast

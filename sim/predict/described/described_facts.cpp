@@ -60,7 +60,7 @@ void add_plan(const Scenario& scenario, StepFacts& facts) {
                       adapters_text(scenario.training.adapters.get(), facts) + ", " +
                       shown_fields(facts.plan) + ", global batch " + facts.batch + ", " +
                       facts.precision_name;
-  facts.configuration = {{"plan", facts.plan}, {"tp", plan.tp}, {"pp", plan.pp}, {"dp", plan.dp}};
+  facts.configuration = {{"tp", plan.tp}, {"pp", plan.pp}, {"dp", plan.dp}};
   if (plan.cp > 1) facts.configuration.push_back({"cp", plan.cp});
   facts.configuration.push_back({"micro_batch_size", plan.micro_batch_size});
   // Report the MoE load imbalance, because it affects the prediction: every rank is simulated as if

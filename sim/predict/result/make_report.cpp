@@ -18,7 +18,6 @@
 #include "sim/predict/result/open_switches.h"
 #include "sim/predict/result/period.h"
 #include "sim/predict/result/rank_mean.h"
-#include "sim/predict/result/released_lists.h"
 #include "sim/predict/result/run_step.h"
 #include "sim/predict/result/step_report.h"
 #include "sim/predict/step_limits.h"
@@ -221,20 +220,14 @@ void add_compute_by_device(const Scenario& scenario, const Job& job, const Simul
   }
 }
 
-void collect_warnings(const Scenario& scenario, Report& report) {
-  std::vector<Note>& warnings = report.coded_warnings;
-  warnings = scenario.coded_input_warnings;
-  warnings.insert(warnings.end(), report.coded_limits.begin(), report.coded_limits.end());
-  for (const Problem& caveat : report.facts->doubts) warnings.push_back(warning_note(caveat));
-  fill_released_lists(scenario, report);
-}
-
 }  // namespace
 
 Report memory_without_warnings(const Scenario& scenario, const Job& job) {
   Report report;
   report.facts = step_facts(scenario);
-  report.coded_limits = report.facts->coded_warnings;
+  for (const Note& warning : scenario.coded_input_warnings) report.add_note(warning);
+  for (const Problem& caveat : report.facts->doubts) report.add_note(warning_note(caveat));
+  for (const Note& warning : report.facts->coded_warnings) report.add_note(warning);
   report.devices = device_uses(scenario, job);
   report.memory = assess_memory(scenario, job, report.facts->regime);
   for (std::size_t s = 0; s < report.memory.size(); ++s)
@@ -250,8 +243,7 @@ Report memory_without_warnings(const Scenario& scenario, const Job& job) {
 
 Report with_memory_warnings(const Scenario& scenario, Report report) {
   for (const Note& warning : deciding_setting_warnings(scenario, report.fit))
-    report.coded_limits.push_back(warning);
-  collect_warnings(scenario, report);
+    report.add_note(warning);
   return report;
 }
 
@@ -294,7 +286,7 @@ void warn_of_waits_for_experts(const Scenario& scenario, const Job& job, Report&
   if (waits == report.idle.end() || waits->time < kWorthAWord * report.step_time) return;
   Plan overlapped = scenario.plan;
   overlapped.experts.overlap = true;
-  report.coded_limits.push_back(warning_note(
+  report.add_note(warning_note(
       "exposed_expert_dispatch",
       printed("ranks wait for MoE token dispatch and combine for %.0f %% of the step. ",
               100 * (waits->time / report.step_time)) +
@@ -325,8 +317,7 @@ Report finished(const Scenario& scenario, const Job& job, Flops executed, Report
   report.num_nodes = 0;
   for (const NodeGroup& group : scenario.topology.groups_for(std::ssize(job.ranks)))
     report.num_nodes += group.num_nodes;
-  report.coded_network_notes = network_notes(scenario, report);
-  if (scenario.num_gpus > 1) report.network_profile_note = scenario.network_profile.note;
+  for (const Note& note : network_notes(scenario, report)) report.add_note(note);
   report.busy_time = report.step_time;
   add_evidence(scenario, job, report);
   report.loader_time = data_loading_time(scenario, report.facts->samples);
@@ -340,7 +331,6 @@ Report finished(const Scenario& scenario, const Job& job, Flops executed, Report
   if (has_floor) report.least_busy_time = std::min(executed / peak, report.busy_time);
   add_distribution(report);
   add_money(scenario, report);
-  collect_warnings(scenario, report);
   return report;
 }
 
@@ -354,7 +344,6 @@ void raise_expectation(const Scenario& scenario, Seconds least, Report& report) 
   for (double& end : time.range) end *= factor;
   add_distribution(report);
   add_money(scenario, report);
-  collect_warnings(scenario, report);
 }
 
 Report make_report(const Scenario& scenario, const Job& job, const Simulation& simulation) {

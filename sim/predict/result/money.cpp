@@ -91,7 +91,11 @@ void add_money(const Scenario& scenario, Report& report) {
   // Loading a capture checks this too, but --tokens sets the length afterwards.
   if (const Note* doubt = doubt_about_tokens(*report.facts); doubt && scenario.run.tokens > 0)
     throw Error(ErrorKind::kInput, {{.file = scenario.file, .message = doubt->text}});
-  std::erase_if(report.coded_limits, [](const Note& note) { return note.code == kUnmetTermsCode; });
+  for (const Note& note : std::exchange(report.notes, {}))
+    if (note.code == kUnmetTermsCode)
+      std::erase(report.warnings, note.text);
+    else
+      report.notes.push_back(note);
   const Bill bill = bill_of_job(scenario, report);
   report.run = bill.run;
   // The report lists the network apart from the rent.
@@ -104,7 +108,7 @@ void add_money(const Scenario& scenario, Report& report) {
   }
   if (const std::string why = scenario.rental_terms ? refusal(*scenario.rental_terms, bill) : "";
       !why.empty())
-    report.coded_limits.push_back(
+    report.add_note(
         warning_note(kUnmetTermsCode, "the rental of prices.terms " + why));
 }
 

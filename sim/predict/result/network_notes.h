@@ -19,9 +19,11 @@ inline constexpr const char* kLosslessNote =
 /// efficiency. Ethernet is simulated as lossless, so reports then show kLosslessNote.
 bool assumes_lossless_ethernet(const Topology& topology);
 
-/// Returns whether the job spans several nodes and its network profile marks the fabric as slow.
-/// network_notes() then includes the profile's note, so that even a short report shows it.
-bool warns_of_slow_fabric(const Scenario& scenario, const Report& report);
+/// The code of the network profile's caveat, which only the details of a report show.
+inline constexpr std::string_view kNetworkProfileCode = "network_profile";
+
+/// Returns whether `note` comes from network_notes().
+bool is_network_note(const Note& note);
 
 /// Returns the notes about the network's modeling assumptions, faults and bottlenecks.
 /// `report.num_nodes` and `report.hot_links` must already be set.

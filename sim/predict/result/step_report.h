@@ -94,14 +94,10 @@ struct Report {
   /// percentiles of their step times.
   int route_draws = 1;
   Seconds draws_from, draws_to;
-  /// The network's modeling assumptions, configured faults and hidden bottlenecks
-  /// (sim/predict/result/network_notes.h).
-  std::vector<std::string> network_notes;
-  /// All warnings about the result: those from reading the input (Scenario::input_warnings),
-  /// `limits`, and inputs that are probably mistakes (StepFacts::doubts).
-  std::vector<std::string> warnings;
-  std::vector<std::string> limits;  ///< the warnings about what the prediction does not cover
-  std::string warning;              ///< the entries of `limits`, joined by "; "
+  /// What a user must know about the result: warnings about the input, what the prediction does not
+  /// cover, and assumptions about the network.
+  std::vector<Note> notes;
+  std::vector<std::string> warnings;  ///< the texts of the warnings among `notes`
   std::int64_t num_nodes = 1;
   double tokens_per_s = 0;
   double model_flops_utilization = 0;  ///< MFU: model FLOPs / (step time x peak FLOP/s)
@@ -137,15 +133,10 @@ struct Report {
   double causal_flops_share = 1;
   /// The index into `memory` of the rank whose memory was measured, if the scenario names one.
   std::optional<std::size_t> measured_stage = {};
-  /// The network profile's caveat for the user, if any; empty for a job on one GPU.
-  std::string network_profile_note = {};
-  /// The same messages as `warnings`, `limits` and `network_notes`, with machine-readable codes.
-  std::vector<Note> coded_warnings = {}, coded_limits = {}, coded_network_notes = {};
 
-  /// Appends to `warnings` and `coded_warnings`.
-  void add_warning(const Note& note) {
-    warnings.push_back(note.text);
-    coded_warnings.push_back(note);
+  void add_note(const Note& note) {
+    notes.push_back(note);
+    if (note.kind == Note::Kind::kWarning) warnings.push_back(note.text);
   }
 
   /// Returns the step time at the z-score `score` of the predicted distribution, where 0 gives the

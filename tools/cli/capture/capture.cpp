@@ -10,7 +10,7 @@
 #include "sim/base/json_writer.h"
 #include "sim/base/named_by.h"
 #include "sim/base/output/output_path.h"
-#include "sim/report/report_document.h"
+#include "sim/apps/html/pages/report_page.h"
 #include "sim/scenario/resolve.h"
 #include "sim/stepcast.h"
 #include "sim/workload/recorded_step.h"
@@ -180,12 +180,13 @@ int capture_command(CaptureArguments arguments) {
   const Prediction prediction = [&] {
     Activity activity("simulating");
     FittingJob fitting = fitting_job(scenario, activity);
-    return predict(scenario, std::move(fitting.job), {}, fitting.memory);
+    SimulateOptions options;
+    options.spans = !arguments.page.empty();
+    return predict(scenario, std::move(fitting.job), options, fitting.memory);
   }();
-  if (arguments.json)
-    return print(report_json(scenario, prediction.job, prediction.simulation, prediction.report)),
-           0;
-  Document document = report_document(scenario, prediction.report, arguments.detail());
+  Answer answer = prediction_answer(scenario, prediction);
+  answer.document = [&, of_step = answer.document](Detail detail) {
+  Document document = of_step(detail);
   const std::optional<Advice> advice = incidental_advice(scenario, prediction.report);
   add_next_command(
       document,
@@ -194,8 +195,10 @@ int capture_command(CaptureArguments arguments) {
           : "Find the bottleneck",
       {"stepcast explain", pasteable(arguments.output)},
       "--verbose. For other GPUs: stepcast search with --tokens or --samples, and --deadline");
+  return document;
+};
   constexpr std::size_t kLinesOfProgress = 3;
-  print(answer_text(document, kLinesOfProgress));
+  print_answer(answer, arguments, {.used_lines = kLinesOfProgress});
   return 0;
 }
 

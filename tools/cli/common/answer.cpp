@@ -4,9 +4,11 @@
 #include <cctype>
 #include <functional>
 
+#include "sim/apps/html/pages/document_page.h"
 #include "sim/apps/interop/exporters/job_script.h"
 #include "sim/apps/judge/verdict/measured_run.h"
 #include "sim/base/document/screen.h"
+#include "tools/cli/commands.h"
 #include "tools/cli/common/scenario_arguments.h"
 
 namespace stepcast::cli {
@@ -32,7 +34,55 @@ std::vector<std::string> command_with(const std::string& command, const Options&
   return words;
 }
 
+/// Returns `document` as text that fits on one screen together with the printed notes, unless it is
+/// verbose or must stay whole.
+std::string screen_text(const Document& document, const Printing& how) {
+  if (how.is_whole || document.shows(Detail::kVerbose)) return to_text(document);
+  // A long list of notes, as for a folder of logs, must not crowd out the answer.
+  constexpr std::size_t kMaxUsedLines = 8;
+  std::size_t used_lines = how.used_lines;
+  for (const Note& note : printed_notes()) used_lines += screen_lines_of(note_text(note));
+  return to_screen(document, kScreenLines - std::min(used_lines, kMaxUsedLines));
+}
+
+/// Gives `printed` what a terminal would show, without the advice on further commands.
+void set_display(PrintedText& printed, Document document, const Printing& how) {
+  document.remove_ending();
+  for (const Note& note : printed_notes()) printed.display_text += note_text(note);
+  printed.display_text += screen_text(document, how);
+  for (const Note& note : printed_notes()) document.paragraph(note_text(note));
+  printed.display_html = document_html(document);
+}
+
+void write_answer_files(const Answer& answer, const FormatArguments& formats) {
+  if (!formats.page.empty()) {
+    const Document document = document_of(answer, Detail::kPage, printed_notes());
+    write_output(formats.page, answer.page ? answer.page(document) : document_page(document, {}));
+  }
+  if (!formats.csv.empty()) write_output(formats.csv, to_csv(answer, printed_notes()));
+}
+
 }  // namespace
+
+void FormatArguments::declare_format(Options& options) {
+  options.add("--verbose", verbose, "also print all details and the method");
+  options.add("--json", json, "print JSON instead of text");
+  options.add("--report", page, "write a self-contained HTML page").writes_file();
+  options.add("--csv", csv, "write the figures as CSV").writes_file();
+  options.group(kOutputGroup, "--verbose --json --report --csv");
+}
+
+void print_answer(const Answer& answer, const FormatArguments& formats, const Printing& how) {
+  if (!how.is_long_work) write_answer_files(answer, formats);
+  const auto document = [&] { return document_of(answer, formats.detail(), printed_notes()); };
+  if (PrintedText* const printed = PrintedText::active(); printed && printed->wants_display)
+    set_display(*printed, document(), how);
+  if (formats.json)  // The command may print further warnings before it ends.
+    print_at_end([answer, &notes = printed_notes()] { return to_json(answer, notes); }, how.names_later_file);
+  else
+    print_at_end([text = screen_text(document(), how)] { return text; }, how.names_later_file);
+  if (how.is_long_work) write_answer_files(answer, formats);
+}
 
 std::string pasteable(const std::string& text) {
   const bool is_plain = !text.empty() && std::ranges::all_of(text, [](unsigned char letter) {
@@ -71,7 +121,7 @@ std::vector<std::string> plan_search_command(const Options& options, std::int64_
 
 void add_next_command(Document& document, std::string label, std::vector<std::string> words,
                       const std::string& more) {
-  document.gap();
+  document.begin_ending();
   document.command(std::move(label), std::move(words));
   if (!document.shows(Detail::kVerbose))
     document.optional(Need::kHigh).subtitle("More: " + more + ".");

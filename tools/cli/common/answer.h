@@ -1,17 +1,42 @@
-// Helpers for a command's text output: they suggest a follow-up command, and shorten the output to
-// fit on one screen.
+// Prints a command's answer in the formats that the user has asked for, and suggests a follow-up
+// command.
 #pragma once
 
 #include <string>
 #include <string_view>
 #include <vector>
 
-#include "sim/base/document/document.h"
+#include "sim/base/answer/answer.h"
 #include "sim/question/notes.h"
 #include "sim/question/question.h"
 #include "tools/cli/common/options.h"
 
 namespace stepcast::cli {
+
+/// The heading of the output flags in --help-all.
+inline constexpr const char* kOutputGroup = "Output";
+
+/// The flags that choose the formats of an answer.
+struct FormatArguments {
+  bool json = false, verbose = false;
+  std::string page, csv;
+
+  /// Declares --json, --verbose, --report and --csv.
+  void declare_format(Options& options);
+  Detail detail() const { return verbose ? Detail::kVerbose : Detail::kUsual; }
+};
+
+struct Printing {
+  /// The answer is printed even if its page or CSV cannot be written.
+  bool is_long_work = false;
+  bool names_later_file = false;  ///< The answer is printed only if all files are written.
+  bool is_whole = false;          ///< The text is not shortened to fit on one screen.
+  std::size_t used_lines = 0;     ///< lines of progress on the screen, besides the notes
+};
+
+/// Prints `answer` as text or JSON, and writes it as a page and as CSV, as `formats` asks. The
+/// warnings that the command prints with print_note() are part of every format.
+void print_answer(const Answer& answer, const FormatArguments& formats, const Printing& how = {});
 
 /// Quotes `text`, if necessary, so that a shell reads it as a single argument.
 std::string pasteable(const std::string& text);

@@ -102,6 +102,8 @@ PrintedText::PrintedText() {
 
 PrintedText::~PrintedText() { kept = nullptr; }
 
+PrintedText* PrintedText::active() { return kept; }
+
 void PrintedText::record(const Note& note) {
   if (kept != nullptr) kept->notes_.push_back(note);
 }
@@ -117,8 +119,11 @@ std::string note_text(const Note& note, NoteLayout layout) {
 
 void print_note(const Note& note, NoteLayout layout) {
   PrintedText::record(note);
+  if (pending != nullptr) pending->notes.push_back(note);
   in_order([text = note_text(note, layout)] { std::fputs(text.c_str(), stderr); }, false);
 }
+
+const std::vector<Note>& printed_notes() { return pending->notes; }
 
 void print_to(std::FILE* stream, const std::string& text) {
   if (kept != nullptr) {
@@ -134,14 +139,18 @@ void print_to(std::FILE* stream, const std::string& text) {
   throw Error(ErrorKind::kIo, std::string("standard output: ") + std::strerror(errno));
 }
 
-void print_if_written(const std::string& text) {
+void print_at_end(std::function<std::string()> text, bool needs_all_files) {
   std::FILE* const stream = is_stdout_reserved ? stderr : stdout;
-  pending->texts.push_back({.print = [=] { print_to(stream, text); }, .needs_files = true});
+  pending->texts.push_back({.print = [stream, made = std::move(text)] { print_to(stream, made()); },
+                            .needs_files = needs_all_files || has_waiting_output()});
+}
+
+void print_if_written(const std::string& text) {
+  print_at_end([text] { return text; }, true);
 }
 
 void print(const std::string& text) {
-  print_if_written(text);
-  pending->texts.back().needs_files = has_waiting_output();
+  print_at_end([text] { return text; }, false);
 }
 
 void print_about_files(const std::string& text) {

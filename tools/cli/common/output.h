@@ -43,6 +43,7 @@ struct PendingOutput {
   FileSet files;
   std::vector<std::function<void()>> streams;  ///< outputs such as a named pipe or /dev/fd/3
   std::vector<Text> texts;
+  std::vector<Note> notes;  ///< those that print_note() has printed
   PendingOutput* outer;
 };
 
@@ -61,6 +62,12 @@ class PrintedText {
   /// Returns the assumptions and warnings printed on standard error since this object was created.
   const std::vector<Note>& notes() const { return notes_; }
 
+  /// The answer as a notebook shows it, which print_answer() sets if `wants_display` is true.
+  bool wants_display = false;
+  std::string display_text, display_html;
+
+  /// Returns the existing instance, or null.
+  static PrintedText* active();
   /// Appends `note` to the notes() of the active PrintedText. Does nothing if no instance exists.
   static void record(const Note& note);
 
@@ -82,5 +89,14 @@ enum class NoteLayout : std::uint8_t {
 std::string note_text(const Note& note, NoteLayout layout = NoteLayout::kByKind);
 /// Prints `note` on standard error. Commands print all their assumptions and warnings with it.
 void print_note(const Note& note, NoteLayout layout = NoteLayout::kByKind);
+
+/// Prints `text` at once, or adds it to the active PrintedText.
+void print_to(std::FILE* stream, const std::string& text);
+
+/// Returns the notes that the command has printed so far.
+const std::vector<Note>& printed_notes();
+
+/// Like print() or print_if_written(), but calls `text` only when the command has ended.
+void print_at_end(std::function<std::string()> text, bool needs_all_files);
 
 }  // namespace stepcast::cli

@@ -33,16 +33,9 @@ void write_events(const Prediction& prediction, const std::string& folder) {
 
 }  // namespace
 
-void FormatArguments::declare_format(Options& options) {
-  options.add("--verbose", verbose, "also print all details and the method").in_group(kOutputGroup);
-  options.add("--json", json, "print JSON instead of text").in_group(kOutputGroup);
-}
-
 void OutputArguments::declare_outputs(Options& options) {
   declare_format(options);
-  options.add("--report", page, "write a self-contained HTML page with charts").writes_file();
   options.add("-o,--output", output, "save the job with its plan as a scenario").writes_file();
-  options.add("--csv", csv, "write the figures as CSV").writes_file();
   options.add("--memory", memory, "also list the largest tensors at the peak of the memory");
   const Option& trace_option =
       options.add("--trace", trace, "write a Chrome trace (.json or .json.gz) for Perfetto")
@@ -62,7 +55,7 @@ void OutputArguments::declare_outputs(Options& options) {
   options.add("--launch", launch, "print a script that starts the job, and the answer on stderr")
       .writes_file();
   script.declare(options);
-  options.group(kOutputGroup, "--report --output --csv --memory --trace* --tensorboard --freeze");
+  options.group(kOutputGroup, "--output --memory --trace* --tensorboard --freeze");
   options.group(kLaunchGroup, "--launch --slurm --checkpoint --dataset --steps");
 }
 

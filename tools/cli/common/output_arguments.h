@@ -4,26 +4,18 @@
 #include <optional>
 #include <string>
 
-#include "sim/base/document/document.h"
 #include "sim/question/workload.h"
 #include "sim/stepcast.h"
+#include "tools/cli/common/answer.h"
 #include "tools/cli/common/launch_arguments.h"
 
 namespace stepcast::cli {
 
-/// The headings of the output flags and the launch script flags in --help-all.
-inline constexpr const char *kOutputGroup = "Output", *kLaunchGroup = "Launch script";
-
-/// Declares --json and --verbose for a command that has no other output flags.
-struct FormatArguments {
-  bool json = false, verbose = false;
-
-  void declare_format(Options& options);
-  Detail detail() const { return verbose ? Detail::kVerbose : Detail::kUsual; }
-};
+/// The heading of the launch script flags in --help-all.
+inline constexpr const char* kLaunchGroup = "Launch script";
 
 struct OutputArguments : FormatArguments {
-  std::string page, csv, output, quote, trace, tensorboard;
+  std::string output, quote, trace, tensorboard;
   bool launch = false, trace_all = false, memory = false;
   LaunchArguments script;
 

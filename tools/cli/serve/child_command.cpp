@@ -52,8 +52,7 @@ JsonValue response_of_ended(int status) {
   json.member("exit_code", exit_code);
   json.member("output", "");
   json.member("message", message);
-  write_coded_notes(json, "notes", {});
-  write_coded_problems(json, "problems", {});
+  write_members(json, {{"notes", std::vector<Datum>()}, {"problems", std::vector<Datum>()}});
   json.end_object();
   return parse_json(json.text(), "response").root();
 }

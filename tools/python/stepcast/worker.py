@@ -13,7 +13,7 @@ import sys
 import tempfile
 import threading
 import warnings
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any, cast
 
 from stepcast.answers import Answer, Collective, Explanation, Plans, Step, result_of
@@ -41,26 +41,20 @@ class StepcastError(Exception):
 
 
 class StepcastWarning(UserWarning):
-    """A warning that a result may be unreliable, with the text that the CLI prints. One about the job is also in the
-    result's `warnings`. `code` and `fields` are stable across releases; `code` is empty if the program provides none.
-    """
+    """A warning that a result may be unreliable, with the text that the CLI prints. It is also in the result's
+    `warnings`. `code` and `fields` are stable across releases."""
 
     code = ""
     fields: Mapping[str, str] = {}
 
 
-def _issue_warnings(answer: Answer, printed: Sequence[Answer]) -> None:
-    """Issues the result's warnings, and those that are only among the notes `printed` on standard error."""
-    codes = {note.code for note in answer.get("coded_notes", ())}
-    others = [note for note in printed if note.kind == "warning" and note.code not in codes]
-    notes = {note.text: note for note in (*others, *answer.get("coded_notes", ()))}
+def _issue_warnings(answer: Answer) -> None:
     level, frame = 1, sys._getframe()
     while frame.f_back is not None and frame.f_globals.get("__package__") == __package__:
         level, frame = level + 1, frame.f_back
-    for text in dict.fromkeys([*answer.get("warnings", ()), *(note.text for note in others)]):
-        warning = StepcastWarning(text)
-        if text in notes:
-            warning.code, warning.fields = notes[text].code, notes[text].fields
+    for note in {note.text: note for note in answer.coded_notes if note.kind == "warning"}.values():
+        warning = StepcastWarning(note.text)
+        warning.code, warning.fields = note.code, note.fields
         warnings.warn(warning, stacklevel=level)
 
 
@@ -186,16 +180,17 @@ class Worker:
                                           if name != "--json"}
         return self._known_flags[command]
 
-    def _run(self, request: Mapping[str, Any], result: Callable[[Answer], Answer] = result_of) -> Answer:
-        response = self._response(request, None)
+    def _run(self, request: Mapping[str, Any]) -> Answer:
+        response = self._response({**request, "display": True}, None)
         if response.message or not response.get("answer", response.output):
             raise _error_of(response)
         if "answer" in response:
             sys.stdout.write(response.output)
-        answer = result(json.loads(response.get("answer", response.output), object_hook=Answer))
+        answer = result_of(json.loads(response.get("answer", response.output), object_hook=Answer),
+                           response.get("text", ""), response.get("html", ""))
         answer.assumed = response.get("assumed", "").rstrip()
         answer.assumed_notes = [note for note in response.get("notes", ()) if note.kind == "assumption"]
-        _issue_warnings(answer, response.get("notes", ()))
+        _issue_warnings(answer)
         if response.exit_code != 0:
             failures = [note.text for note in response.get("notes", ()) if note.code == "failed_verdict"]
             raise StepcastError("\n".join(failures) or repr(answer), response.exit_code, answer)
@@ -266,7 +261,7 @@ class Worker:
         request = request_of("collective", topology, options, self._flags("collective"))
         if "fields" in request:
             raise StepcastError(f"collective has no option {', '.join(request['fields'])}", 2)
-        return cast(Collective, self._run(request, Collective))
+        return cast(Collective, self._run(request))
 
     def models(self) -> list[str]:
         listed = json.loads(self.ask(["list", "models", "--json"]))

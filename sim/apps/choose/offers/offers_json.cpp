@@ -15,6 +15,7 @@
 #include "sim/base/quantity_text.h"
 #include "sim/predict/facts.h"
 #include "sim/report/evidence_report.h"
+#include "sim/report/report_json.h"
 #include "sim/report/facts_report.h"
 #include "sim/topology/device_labels.h"
 #include "sim/workload/recorded_step.h"
@@ -121,7 +122,7 @@ void write_bill(JsonWriter& json, const OfferComparison& comparison, const Price
   json.key("plan");
   if (const auto& origin = comparison.answers[plan.answer].origin; !origin.empty()) {
     json.value(best.report->facts->plan);
-    write_facts(json, origin);
+    write_members(json, fact_figures(origin));
   } else {
     write_plan(json, best.plan);
   }
@@ -134,9 +135,9 @@ void write_bill(JsonWriter& json, const OfferComparison& comparison, const Price
     json.member("fit", name_of(report.fit));
   }
   json.member("step_time_s", best.step_time.value());
-  write_expected_time(json, *best.report);
+  write_members(json, step_time_figures(*best.report));
   json.member("expected_mfu", best.report->expected_mfu());
-  write_evidence(json, *best.report);
+  write_members(json, {{"evidence", evidence_figures(*best.report)}});
   json.member("run_time_s", run.time.value());
   json.member("setup_s", run.setup.value());
   json.member("allowance_s", run.allowance.value());
@@ -308,8 +309,8 @@ std::string offers_json(const OfferComparison& comparison, std::chrono::year_mon
           comparison.answers,
           [](const ClusterAnswer& answer) { return answer.scenario.has_value(); });
       answered != comparison.answers.end()) {
-    write_memory_assumptions(json, workload_facts(*answered->scenario));
-    write_own_runs(json, *answered->scenario);
+    write_members(json, memory_assumption_figures(workload_facts(*answered->scenario)));
+    write_members(json, own_run_figures(*answered->scenario));
   }
   const std::vector<WeakGround> grounds = weak_grounds_of_first(comparison);
   write_warnings(json, with_notes(comparison.warnings, grounds));

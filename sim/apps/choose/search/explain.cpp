@@ -14,6 +14,7 @@
 #include "sim/base/text/shown_unit.h"
 #include "sim/report/answer_parts.h"
 #include "sim/report/evidence_report.h"
+#include "sim/report/report_json.h"
 #include "sim/report/facts_report.h"
 #include "sim/stepcast.h"
 #include "sim/topology/device_labels.h"
@@ -214,7 +215,7 @@ Document explanation_document(const Scenario& scenario, const Explanation& expla
                                  gpus_label(scenario.topology, scenario.num_gpus) + ": " +
                                  advice_headline(*advice) + "."
                            : bound_by_text(explanation));
-  document.input_warnings(report.coded_warnings);
+  document.input_warnings(report.notes);
   if (advice) {
     document.gap();
     if (!has_edits) document.paragraph("In the script, " + advice_headline(*advice) + ".");
@@ -279,10 +280,10 @@ std::string explanation_json(const Scenario& scenario, const Explanation& explan
   json.member("schema", "stepcast.explanation/1");
   json.member("scenario", scenario.name);
   json.member("step_time_s", explanation.report.step_time.value());
-  write_expected_time(json, explanation.report);
-  write_evidence(json, explanation.report);
-  write_own_runs(json, scenario);
-  write_warnings(json, explanation.report.coded_warnings);
+  write_members(json, step_time_figures(explanation.report));
+  write_members(json, {{"evidence", evidence_figures(explanation.report)}});
+  write_members(json, own_run_figures(scenario));
+  write_warnings(json, explanation.report.notes);
   json.key("inputs");
   json.begin_array();
   for (const InputEffect& input : explanation.inputs) write_effect(json, input, "");

@@ -88,7 +88,7 @@ void require_plain_sums(const Scenario& scenario) {
 
 /// The search result for one scenario, with the QuestionSearch that produced it, which is needed
 /// later to verify the best plan.
-struct Answer {
+struct Outcome {
   std::unique_ptr<QuestionSearch> search;
   SearchResult result;
   /// If memory-saving settings were enabled, this owns the modified scenario that `search`
@@ -98,18 +98,18 @@ struct Answer {
   bool has_plan() const { return !result.plans.empty() || result.unrivaled; }
 };
 
-const FoundPlan& fastest_of(const Answer& answer) {
+const FoundPlan& fastest_of(const Outcome& answer) {
   return *std::ranges::min_element(answer.result.plans, {}, &FoundPlan::figure);
 }
 
-bool fits_like(const Answer& answer, const Scenario& scenario, const Plan& plan) {
+bool fits_like(const Outcome& answer, const Scenario& scenario, const Plan& plan) {
   return fits_in_memory(scenario, plan, memory_budget(scenario, answer.search->memory_limit()));
 }
 
 /// Returns whether the fastest single-GPU plan uses CPU offload although it would fit without it.
 /// Such a plan can be the fastest because offload also enables FSDP's mixed precision, but that
 /// side effect is no reason to recommend offload.
-bool offloads_needlessly(const Scenario& question, const Answer& answer) {
+bool offloads_needlessly(const Scenario& question, const Outcome& answer) {
   if (question.num_gpus > 1 || answer.result.plans.empty()) return false;
   Plan plan = fastest_of(answer).plan;
   if (std::exchange(plan.replicas.offload, Offload::kNone) == Offload::kNone) return false;
@@ -121,10 +121,10 @@ bool offloads_needlessly(const Scenario& question, const Answer& answer) {
 /// Searches for the best plans of one scenario. If no plan fits in memory, it searches again
 /// without headroom, and then with optimizer offloading. For the Hugging Face Trainer, the last
 /// resort is context parallelism and activation offloading instead.
-Answer answer_question(const Scenario& question, std::size_t index, SearchOptions options,
+Outcome answer_question(const Scenario& question, std::size_t index, SearchOptions options,
                        const Deadline& deadline, KnownMemory known = {}) {
   while (true) {
-    Answer answer{std::make_unique<QuestionSearch>(question, index, options, deadline), {}};
+    Outcome answer{std::make_unique<QuestionSearch>(question, index, options, deadline), {}};
     answer.result = answer.search->run(std::move(known));
     known = answer.search->known_memory();
     answer.result.headroom = options.headroom;
@@ -149,7 +149,7 @@ Answer answer_question(const Scenario& question, std::size_t index, SearchOption
       axes.offload = true;
     else
       return answer;
-    Answer last_resort = answer_question(question, index, options, deadline, std::move(known));
+    Outcome last_resort = answer_question(question, index, options, deadline, std::move(known));
     if (last_resort.has_plan()) return last_resort;
     answer.result.is_exact &= last_resort.result.is_exact;
     return answer;
@@ -195,7 +195,7 @@ bool adds_problems(Scenario question, Scenario changed, const SearchOptions& opt
 class EconomySearch {
  public:
   EconomySearch(const Scenario& question, std::size_t index, const SearchOptions& options,
-                const Deadline& deadline, Answer first)
+                const Deadline& deadline, Outcome first)
       : question_(question),
         index_(index),
         options_(options),
@@ -205,7 +205,7 @@ class EconomySearch {
 
   /// Returns the search result that needs the least sharding or offloading (the lowest Burden).
   /// Settings that are not needed to reach that result are disabled again.
-  Answer run() && {
+  Outcome run() && {
     std::vector<const Economy*> tried, adopted;
     std::optional<FoundPlan> beaten;
     for (const Economy& economy : options_.economies) {
@@ -234,11 +234,11 @@ class EconomySearch {
     return plan.zero_stage > 0 && plan.sharers() > 1 ? Burden::kSharding : Burden::kNone;
   }
 
-  static Burden burden_of(const Answer& answer) {
+  static Burden burden_of(const Outcome& answer) {
     return answer.result.plans.empty() ? Burden::kDoesNotFit : burden_of(fastest_of(answer).plan);
   }
 
-  static std::optional<FoundPlan> to_beat(const Answer& answer) {
+  static std::optional<FoundPlan> to_beat(const Outcome& answer) {
     return answer.result.plans.empty() ? std::nullopt : std::optional(fastest_of(answer));
   }
 
@@ -252,13 +252,13 @@ class EconomySearch {
   /// to fit in memory. Without this check, a setting that is incompatible with sharding, such as
   /// 8-bit Adam, would seem to make sharding unnecessary merely because it rules out all sharded
   /// plans.
-  bool needs_last(const Answer& answer, const std::vector<const Economy*>& chosen) const {
+  bool needs_last(const Outcome& answer, const std::vector<const Economy*>& chosen) const {
     const Scenario without = with({chosen.begin(), chosen.end() - 1});
     return !fits_like(answer, without, fastest_of(answer).plan);
   }
 
-  Answer answer_for(const Scenario& changed, const SearchOptions& options) {
-    Answer answer = answer_question(changed, index_, options, deadline_);
+  Outcome answer_for(const Scenario& changed, const SearchOptions& options) {
+    Outcome answer = answer_question(changed, index_, options, deadline_);
     best_.result.work += answer.result.work;
     answer.result.work = best_.result.work;
     return answer;
@@ -266,7 +266,7 @@ class EconomySearch {
 
   /// Returns whether `answer` takes at most `factor` times as long as `rival_`, if there is one,
   /// without giving up memory headroom.
-  bool is_within(double factor, const Answer& answer) const {
+  bool is_within(double factor, const Outcome& answer) const {
     return !answer.result.plans.empty() &&
            (!rival_ || (fastest_of(answer).figure <= factor * rival_->figure &&
                         answer.result.headroom >= best_.result.headroom));
@@ -296,7 +296,7 @@ class EconomySearch {
       lighter.techniques = best_.result.techniques;
     }
     if (rival_ && !is_within(1 + kSearchMargin, answer_for(*changed, lighter))) return false;
-    Answer answer = answer_for(*changed, options_);
+    Outcome answer = answer_for(*changed, options_);
     // No measured pair of runs supports context parallelism here, so it gets no margin.
     const bool avoids_cp =
         rival_ && !answer.result.plans.empty() && fastest_of(answer).plan.cp < rival_->plan.cp;
@@ -313,7 +313,7 @@ class EconomySearch {
   const SearchOptions& options_;
   const Deadline& deadline_;
   std::optional<FoundPlan> rival_;  ///< the plan that a further setting has to beat
-  Answer best_;
+  Outcome best_;
 };
 
 /// Finds measured runs whose workload resembles that of `winner`, and runs a short search
@@ -414,14 +414,14 @@ SearchResult search(const std::vector<OpenScenario>& questions, const SearchOpti
     require_plain_sums(open.scenario);
     result.questions.push_back(searched(open, options.techniques));
   }
-  std::vector<Answer> answers;
+  std::vector<Outcome> answers;
   for (std::size_t i = 0; i < questions.size(); ++i) {
     Scenario& question = result.questions[i];
     const Scenario asked = question;
     if (questions[i].has_plan && !result.own)
       result.own = QuestionSearch(asked, i, options, deadline).try_own_plan();
     question = with_harmless_economies(asked, options);
-    Answer answer = answer_question(question, i, options, deadline);
+    Outcome answer = answer_question(question, i, options, deadline);
     if (is_data_parallel_only(question.software.framework))
       answer = EconomySearch(question, i, options, deadline, std::move(answer)).run();
     result.economies.push_back(

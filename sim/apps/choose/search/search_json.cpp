@@ -9,6 +9,7 @@
 #include "sim/predict/facts.h"
 #include "sim/predict/result/money.h"
 #include "sim/report/evidence_report.h"
+#include "sim/report/report_json.h"
 #include "sim/report/facts_report.h"
 #include "sim/report/owned_cost.h"
 #include "sim/report/training_cost.h"
@@ -36,9 +37,9 @@ void write_found(JsonWriter& json, const SearchResult& result, const std::vector
     json.member("row", row_of(rows, found));
     json.member("tied", found.tied);
     json.member("probability_better", found.chance);
-    write_expected_time(json, report);
+    write_members(json, step_time_figures(report));
     json.member("is_supported", is_supported(report));
-    write_evidence(json, report);
+    write_members(json, {{"evidence", evidence_figures(report)}});
     json.member("reserved_memory_bytes", stage.reserved.value());
     json.member("memory_capacity_bytes", stage.capacity.value());
     json.member("causal_mfu", report.causal_mfu());
@@ -119,10 +120,8 @@ std::string search_json(const SearchResult& result) {
   json.member("model", scenario.model.name);
   json.member("topology", scenario.topology.name);
   json.member("stack", scenario.stack.name);
-  write_memory_assumptions(
-      json,
-      workload_facts(result.questions[result.plans.empty() ? 0 : result.plans.front().question]));
-  write_own_runs(json, scenario);
+  write_members(json, memory_assumption_figures(workload_facts(result.questions[result.plans.empty() ? 0 : result.plans.front().question])));
+  write_members(json, own_run_figures(scenario));
   const std::vector<WeakGround> grounds = weak_grounds_of_winner(result);
   write_warnings(json, with_notes(scenario.coded_input_warnings, grounds));
   write_weak_grounds(json, grounds);

@@ -11,7 +11,7 @@ namespace {
 
 class BlockWriter {
  public:
-  BlockWriter(Page& page, const Figures& figures) : page_(page), figures_(figures) {}
+  BlockWriter(Page& page, const Charts& charts) : page_(page), charts_(charts) {}
 
   void write(const Document::Block& block) {
     if (!std::holds_alternative<Document::Line>(block)) end_lines();
@@ -38,8 +38,9 @@ class BlockWriter {
     group.name.empty() ? page_.end_group() : page_.begin_group(group.name);
   }
   void add(const Document::Figure& figure) {
-    STEPCAST_CHECK(figures_.contains(figure.name), "no figure is called " + figure.name);
-    figures_.at(figure.name)(page_);
+    if (charts_.empty()) return;
+    STEPCAST_CHECK(charts_.contains(figure.name), "no figure is called " + figure.name);
+    charts_.at(figure.name)(page_);
   }
 
   /// If the first column has no title and the second holds text, prepends the first column's cells
@@ -93,20 +94,20 @@ class BlockWriter {
   }
 
   Page& page_;
-  const Figures& figures_;
+  const Charts& charts_;
   std::vector<std::pair<std::string, std::string>> lines_;
 };
 
-void add_blocks(Page& page, std::span<const Document::Block> blocks, const Figures& figures) {
-  BlockWriter writer(page, figures);
+void add_blocks(Page& page, std::span<const Document::Block> blocks, const Charts& charts) {
+  BlockWriter writer(page, charts);
   for (const Document::Block& block : blocks) writer.write(block);
   writer.end_lines();
 }
 
 }  // namespace
 
-void add_document(Page& page, const Document& document, const Figures& figures) {
-  add_blocks(page, document.blocks(), figures);
+void add_document(Page& page, const Document& document, const Charts& charts) {
+  add_blocks(page, document.blocks(), charts);
 }
 
 std::string finished_page(Page& page) {
@@ -115,12 +116,19 @@ std::string finished_page(Page& page) {
   return page.text();
 }
 
-std::string document_page(const Document& document, const Figures& figures,
+std::string document_page(const Document& document, const Charts& charts,
                           const std::function<void(Page&)>& add_opening) {
   Page page(std::get<Document::Title>(document.blocks().front()).text);
   if (add_opening) add_opening(page);
-  add_blocks(page, std::span(document.blocks()).subspan(1), figures);
+  add_blocks(page, std::span(document.blocks()).subspan(1), charts);
   return finished_page(page);
+}
+
+std::string document_html(const Document& document) {
+  Page page("");
+  add_document(page, document, {});
+  page.end_section();
+  return page.body();
 }
 
 }  // namespace stepcast

@@ -99,6 +99,7 @@ class Page {
   void picture(const std::string& svg, const std::string& says, bool detailed = false);
 
   std::string text() const;
+  const std::string& body() const { return body_; }  ///< the content, without the headline
 
  private:
   std::string title_, headline_, body_, script_, style_;

@@ -19,6 +19,7 @@
 #include "sim/report/answer_parts.h"
 #include "sim/report/owned_cost.h"
 #include "sim/report/report_document.h"
+#include "sim/report/report_json.h"
 #include "sim/report/training_cost.h"
 
 namespace stepcast {
@@ -240,12 +241,10 @@ void add_links(Page& page, const FabricSpec& fabric, const Report& report) {
   page.bars(bars, "bandwidth utilization over the step", 1);
 }
 
-}  // namespace
-
-std::string report_page(const Scenario& scenario, const Prediction& prediction,
-                        const SimulateOptions& options, const LabeledLines& more,
-                        std::span<const Assessment> runs) {
-  const Report& report = prediction.report;
+Document step_document(const Scenario& scenario, const Report& report, Detail detail,
+                       const LabeledLines& more, std::span<const Assessment> runs) {
+  if (detail != Detail::kPage || is_about_run(runs))
+    return judged_step_document(scenario, report, runs, detail, more);
   const auto add_sections = [&](Document& document) {
     if (!runs.empty()) {
       document.heading("Your runs against their predictions");
@@ -258,9 +257,14 @@ std::string report_page(const Scenario& scenario, const Prediction& prediction,
     document.paragraph("In the script, " + advice_headline(*advice) + ".");
     add_advice(document, *advice);
   };
+  return report_document(scenario, report, detail, more, add_sections);
+}
+
+std::string step_page(const Document& document, const Scenario& scenario, const Prediction& prediction,
+                      const SimulateOptions& options, std::span<const Assessment> runs) {
+  const Report& report = prediction.report;
   return document_page(
-      is_about_run(runs) ? judged_step_document(scenario, report, runs, Detail::kPage, more)
-                         : report_document(scenario, report, Detail::kPage, more, add_sections),
+      document,
       {{"steps", [&](Page& page) { add_run_chart(page, *runs.front().run, runs.front().history); }},
        {"cards",
         [&](Page& page) {
@@ -276,6 +280,17 @@ std::string report_page(const Scenario& scenario, const Prediction& prediction,
           add_memory_over_time(page, prediction);
         }},
        {"run", [&](Page& page) { add_whole_run(page, scenario, report); }}});
+}
+
+}  // namespace
+
+Answer prediction_answer(const Scenario& scenario, const Prediction& prediction,
+                         const SimulateOptions& options, const LabeledLines& more,
+                         std::span<const Assessment> runs) {
+  return {.schema = kResultSchema,
+          .figures = report_figures(scenario, prediction.job, prediction.simulation, prediction.report),
+          .document = [&, more, runs](Detail detail) { return step_document(scenario, prediction.report, detail, more, runs); },
+          .page = [&, options, runs](const Document& document) { return step_page(document, scenario, prediction, options, runs); }};
 }
 
 }  // namespace stepcast

@@ -282,9 +282,7 @@ Document verdict_document(std::span<const Assessment> all, Detail detail,
   for (const auto& [label, text] : listed_verdicts(all.subspan(1), "other runs", detail))
     document.optional(Need::kHigh).line(label, text);
   for (const auto& [label, text] : more) document.optional(Need::kMedium).line(label, text);
-  std::vector<Note> warnings = run.report.coded_limits;
-  for (const Problem& caveat : run.report.facts->doubts) warnings.push_back(warning_note(caveat));
-  add_warnings(document, warnings);
+  document.place_warnings();
   if (!first.causes) return document;
   document.gap();
   document.page_heading("Likely causes");
@@ -304,7 +302,6 @@ Document judged_step_document(const Scenario& scenario, const Report& report,
     more.emplace(more.begin(), "corrected",
                  expected_step_text(report) + ", after learning from your runs");
   Document document = verdict_document(all, detail, more);
-  document.input_warnings(scenario.coded_input_warnings);
   if (!first.causes && !first.history.projection) add_run_line(document, scenario, report);
   if (!document.shows(Detail::kPage) && !first.causes) {
     document.gap();

@@ -9,7 +9,6 @@
 #include "sim/base/quantity_text.h"
 #include "sim/predict/result/expectation.h"
 #include "sim/predict/result/money.h"
-#include "sim/predict/result/released_lists.h"
 #include "sim/stepcast.h"
 
 namespace stepcast {
@@ -79,8 +78,9 @@ Report whole_step(const RlScenario& scenario, const RlWork& work, const RlPredic
   report.tokens_per_s = report.facts->tokens / simulated.value();
   report.grade = expected.own_runs > 0 ? Grade::kFitted : Grade::kAssumed;
   report.fit = prediction.memory.fit;
-  report.coded_warnings = rl_warnings(scenario, expected);
-  fill_released_lists(scenario.trainer, report);
+  report.notes.clear();
+  report.warnings.clear();
+  for (const Note& warning : rl_warnings(scenario, expected)) report.add_note(warning);
   report.evidence = {};
   Correction& time =
       report.evidence.time = {.factor = expected.step_time / simulated, .sigma = expected.sigma};
@@ -88,8 +88,6 @@ Report whole_step(const RlScenario& scenario, const RlWork& work, const RlPredic
     time.range[i] = time.factor * exponential(kNormalPercentiles[i] * time.sigma);
   add_distribution(report);
   add_money(billed_scenario(scenario), report);
-  for (const Note& limit : report.coded_limits)
-    if (limit.code == kUnmetTermsCode) report.add_warning(limit);
   return report;
 }
 

@@ -230,8 +230,8 @@ void add_rl_answer(Document& document, const RlScenario& scenario, const RlPredi
   for (const auto& [label, text] : other_lengths_line(scenario, prediction))
     document.optional(Need::kMedium).line(label, text);
   if (prediction.expected.own_runs > 0) document.lines(rl_evidence_line(scenario, prediction));
-  add_warnings(document, {report.coded_warnings.begin() + std::ssize(trainer.coded_input_warnings),
-                          report.coded_warnings.end()});
+  add_warnings(document, {report.notes.begin() + std::ssize(trainer.coded_input_warnings),
+                          report.notes.end()});
   document.gap();
 }
 
@@ -281,7 +281,7 @@ std::string rl_json(const RlScenario& scenario, const RlPrediction& prediction,
   json.member("engines", engine_settings_key(scenario));
   json.member("trainer", trainer_settings_key(scenario));
   json.member("step_time_s", report.step_time.value());
-  write_expected_time(json, report);
+  write_members(json, step_time_figures(report));
   json.member("grade", name_of(report.grade));
   if (scenario.rl.measured.step_time > Seconds(0))
     json.member("measured_step_time_s", scenario.rl.measured.step_time.value());
@@ -313,9 +313,9 @@ std::string rl_json(const RlScenario& scenario, const RlPrediction& prediction,
   if (const auto owned = owned_cost(billed_scenario(scenario), report))
     json.member("owned_cost_per_step_usd", owned->per_step.value());
   json.member("energy_per_step_j", report.energy_per_step.value());
-  if (report.run) write_run(json, billed_scenario(scenario), report);
+  if (report.run) write_members(json, {{"run", run_figures(billed_scenario(scenario), report)}});
   if (!settings.empty()) write_list(json, "settings", settings);
-  write_warnings(json, report.coded_warnings);
+  write_warnings(json, report.notes);
   if (write_more) write_more(json);
   json.end_object();
   return json.text();

@@ -1,0 +1,39 @@
+// The result of a command, from which every format is made. The notes of all its figures appear in
+// each format, so a command cannot lose a warning.
+#pragma once
+
+#include <functional>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "sim/base/answer/figures.h"
+#include "sim/base/document/document.h"
+
+namespace stepcast {
+
+/// The callbacks may refer to the command's results, which must then outlive the answer.
+struct Answer {
+  std::string schema;  ///< names the meaning of the keys, such as "stepcast.jobs/2"
+  Figures figures;
+  /// The path of the list whose objects are the rows of the CSV. If it is empty, `figures` is the
+  /// only row.
+  std::string rows = {};
+  /// Returns the text for people. It begins with a title, and leaves the warnings to document_of().
+  std::function<Document(Detail)> document;
+  /// Renders the document as an HTML page. Only a document with charts needs this.
+  std::function<std::string(const Document&)> page = {};
+};
+
+/// Returns the figures with "schema", stepcast's version, "warnings" and "coded_notes". Equal notes
+/// appear once, with the names of their rows. In all three functions, `printed` are the notes that
+/// the command has printed while it read its input, of which the warnings count as the answer's.
+std::string to_json(const Answer& answer, std::span<const Note> printed = {});
+
+/// Returns the rows, each with its warnings and those of the whole answer.
+std::string to_csv(const Answer& answer, std::span<const Note> printed = {});
+
+/// Returns the document with the warnings. Except on a page, it omits those that are `printed`.
+Document document_of(const Answer& answer, Detail detail, std::span<const Note> printed = {});
+
+}  // namespace stepcast
