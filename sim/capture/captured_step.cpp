@@ -78,8 +78,7 @@ void add_parallelism(const Degrees& degrees, StepFacts& facts) {
                         (degrees.gathers_weights ? ", sharded" : "") +
                         (degrees.recomputes ? ", recompute" : "");
   facts.plan = lower_case(facts.plan_summary);
-  facts.configuration = {
-      {"tp", tp}, {"pp", degrees.stages}, {"dp", degrees.replicas()}};
+  facts.configuration = {{"tp", tp}, {"pp", degrees.stages}, {"dp", degrees.replicas()}};
   if (cp > 1) facts.configuration.push_back({"cp", cp});
   Regime& regime = facts.regime;
   regime.tp = static_cast<double>(tp);

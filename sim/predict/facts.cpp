@@ -15,7 +15,7 @@ WorkloadFacts workload_facts(const Scenario& scenario) {
 
 std::shared_ptr<const StepFacts> step_facts(const Scenario& scenario) {
   return std::make_shared<const StepFacts>(scenario.recorded ? scenario.recorded->facts
- : described_step(scenario));
+                                                             : described_step(scenario));
 }
 
 Regime cluster_regime(const Scenario& scenario, const std::string& model) {

@@ -124,7 +124,8 @@ std::optional<RunWords> run_words(const Scenario& scenario, const Report& report
   RunWords words{.amount = cost.amount};
   if (!cost.ends) return words;
   words.time = duration_text(cost.time);
-  words.remarks = report.run ? rental_remarks(scenario, *report.run) : "steps only, without failures or stops";
+  words.remarks =
+      report.run ? rental_remarks(scenario, *report.run) : "steps only, without failures or stops";
   const auto owned = owned_cost(scenario, report);
   if (!owned && cost.rent == Dollars(0)) return words;
   words.is_owned = owned.has_value();

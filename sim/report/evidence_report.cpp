@@ -243,11 +243,12 @@ std::string own_runs_paragraph(const Scenario& scenario) {
 }
 
 Figures own_run_figures(const Scenario& scenario) {
-  const std::vector<Figures> runs = list_of(scenario.software.measured_runs, [](const Observation& run) {
-    return Figures{{"name", run.name},
-                   {"time_ratio", when(run.time_ratio > 0, run.time_ratio)},
-                   {"memory_ratio", when(run.memory_ratio > 0, run.memory_ratio)}};
-  });
+  const std::vector<Figures> runs =
+      list_of(scenario.software.measured_runs, [](const Observation& run) {
+        return Figures{{"name", run.name},
+                       {"time_ratio", when(run.time_ratio > 0, run.time_ratio)},
+                       {"memory_ratio", when(run.memory_ratio > 0, run.memory_ratio)}};
+      });
   return {{"measured_runs", when(!runs.empty(), runs)}};
 }
 
@@ -257,7 +258,8 @@ Figures evidence_figures(const Report& report) {
     return kUnknownNames[static_cast<std::size_t>(unknown)];
   };
   const auto unknown = [&](const UnknownPart& part) {
-    return Figures{{"name", name_of(part.unknown)}, {"relative_sigma", part.sigma}, {"factor", part.factor}};
+    return Figures{
+        {"name", name_of(part.unknown)}, {"relative_sigma", part.sigma}, {"factor", part.factor}};
   };
   const std::optional<Unknown> limit = close_limit(report.regime);
   return {{"own_runs", evidence.own_runs},

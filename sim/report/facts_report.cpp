@@ -64,8 +64,9 @@ Figures feature_figures(const Report& report) {
     Figures figures = fact_figures(feature.values);
     for (const StepAmount& amount : feature.amounts)
       if (has_times(report) && !amount.key.empty())
-        figures.add({{"expected_" + amount.key, amount.per_step / report.expected_step_time.value()},
-                     {"simulated", Figures{{amount.key, amount.per_step / report.step_time.value()}}}});
+        figures.add(
+            {{"expected_" + amount.key, amount.per_step / report.expected_step_time.value()},
+             {"simulated", Figures{{amount.key, amount.per_step / report.step_time.value()}}}});
     all.add(feature.key, figures);
   }
   return all;

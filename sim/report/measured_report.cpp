@@ -56,26 +56,31 @@ Figures measured_figures(const Scenario& scenario, const Report& report) {
                {"expected_error", report.expected_step_time / run.step_time - 1},
                {"simulated", Figures{{"error", report.step_time / run.step_time - 1}}}};
   if (!run.is_own) {
-    figures.add({{"peak_memory_bytes", when(run.peak_memory > Bytes(0), run.peak_memory)}, {"source", run.source}});
+    figures.add({{"peak_memory_bytes", when(run.peak_memory > Bytes(0), run.peak_memory)},
+                 {"source", run.source}});
     return {{"published", when(!run.source.empty(), figures)}};
   }
   const auto memory = [&](Bytes size, MemoryKind kind) -> Figures {
     if (size == Bytes(0)) return {};
     const Bytes predicted = corrected_memory(report, kind, scenario.software.measured_runs);
     return {{std::string(kMemoryKindNames[static_cast<std::size_t>(kind)]) + "_memory",
-             Figures{{"measured_bytes", size}, {"predicted_bytes", predicted}, {"error", predicted / size - 1}}}};
+             Figures{{"measured_bytes", size},
+                     {"predicted_bytes", predicted},
+                     {"error", predicted / size - 1}}}};
   };
   const bool has_range = run.step_time_p90 > Seconds(0);
-  figures.add({{"within_interval", when(run.step_time > Seconds(0), verdict_of(run, report).time_outcome() == Outcome::kInside)},
-               {"steps", when(run.steps > 0, run.steps)},
-               {"step_time_p10_s", when(has_range, run.step_time_p10)},
-               {"step_time_p90_s", when(has_range, run.step_time_p90)},
-               {"out_of_memory", when(run.out_of_memory, true)},
-               // If both figures are reserved memory, the peak replaces the other.
-               memory(run.reserved_memory, MemoryKind::kReserved),
-               memory(run.peak_memory, run.memory_kind),
-               {"memory_rank", when(run.memory_rank >= 0, run.memory_rank)},
-               {"source", run.source}});
+  figures.add(
+      {{"within_interval", when(run.step_time > Seconds(0),
+                                verdict_of(run, report).time_outcome() == Outcome::kInside)},
+       {"steps", when(run.steps > 0, run.steps)},
+       {"step_time_p10_s", when(has_range, run.step_time_p10)},
+       {"step_time_p90_s", when(has_range, run.step_time_p90)},
+       {"out_of_memory", when(run.out_of_memory, true)},
+       // If both figures are reserved memory, the peak replaces the other.
+       memory(run.reserved_memory, MemoryKind::kReserved),
+       memory(run.peak_memory, run.memory_kind),
+       {"memory_rank", when(run.memory_rank >= 0, run.memory_rank)},
+       {"source", run.source}});
   return {{"measured", figures}};
 }
 

@@ -402,7 +402,8 @@ Document details_document(const Scenario& scenario, const Report& report, Detail
 
 std::string report_table(const Scenario& scenario, const Report& report) {
   const auto details = [&](Detail detail) { return details_document(scenario, report, detail); };
-  return to_text(document_of({.schema = "", .figures = noted(report.notes), .document = details}, Detail::kVerbose));
+  return to_text(document_of({.schema = "", .figures = noted(report.notes), .document = details},
+                             Detail::kVerbose));
 }
 
 std::string peak_table(const Report& report) {

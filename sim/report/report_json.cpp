@@ -52,10 +52,11 @@ Figures configuration_figures(const Scenario& scenario, const StepFacts& facts) 
       memory_assumption_figures(facts),
       own_run_figures(scenario)};
   if (const std::string& base = scenario.software.costs_from; !base.empty())
-    figures.notes.push_back(source_note(
-        "inherited_costs",
-        fmt::format(R"(stack "{}" takes its fitted costs from stack "{}")", scenario.stack.name, base),
-        {{"stack", scenario.stack.name}, {"base", base}}));
+    figures.notes.push_back(
+        source_note("inherited_costs",
+                    fmt::format(R"(stack "{}" takes its fitted costs from stack "{}")",
+                                scenario.stack.name, base),
+                    {{"stack", scenario.stack.name}, {"base", base}}));
   return figures;
 }
 
@@ -102,9 +103,10 @@ Figures optional_figures(const Report& report) {
     figures.add("sites", Figures{{"spectral_gap", 1 - report.sites->gossip->left},
                                  {"exchanges_to_all", report.sites->gossip->exchanges_to_all}});
   if (const auto& servers = report.servers)
-    figures.add("servers", Figures{{"fullest_over_mean", servers->fullest},
-                                   {"updates_per_s", when(servers->updates_per_s > 0, servers->updates_per_s)},
-                                   {"staleness", when(servers->updates_per_s > 0, servers->staleness)}});
+    figures.add("servers",
+                Figures{{"fullest_over_mean", servers->fullest},
+                        {"updates_per_s", when(servers->updates_per_s > 0, servers->updates_per_s)},
+                        {"staleness", when(servers->updates_per_s > 0, servers->staleness)}});
   return figures;
 }
 
@@ -251,11 +253,14 @@ Figures hot_link_figures(const HotLink& link) {
 
 Figures report_figures(const Scenario& scenario, const Job& job, const Simulation& simulation,
                        const Report& report) {
-  const auto share = [](const Share& one) { return Figures{{"name", one.name}, {"time_s", one.time}}; };
+  const auto share = [](const Share& one) {
+    return Figures{{"name", one.name}, {"time_s", one.time}};
+  };
   std::vector<Figures> devices;
   for (const DeviceUse& device : report.devices)
     if (device.gpus > 0)
-      devices.push_back({{"name", device.name}, {"gpus", device.gpus}, {"compute_s", device.compute}});
+      devices.push_back(
+          {{"name", device.name}, {"gpus", device.gpus}, {"compute_s", device.compute}});
   return {configuration_figures(scenario, *report.facts),
           job_figures(scenario, report),
           measured_figures(scenario, report),
@@ -270,12 +275,16 @@ Figures report_figures(const Scenario& scenario, const Job& job, const Simulatio
           {"average_power_w", report.average_power},
           trillion_figures(scenario, report),
           {"devices", devices},
-          {"rank_classes", list_of(simulation.ranks, [&](const RankReport& rank) { return rank_figures(job, rank); })}};
+          {"rank_classes", list_of(simulation.ranks, [&](const RankReport& rank) {
+             return rank_figures(job, rank);
+           })}};
 }
 
 Figures memory_figures(const Scenario& scenario, const Report& report) {
-  return {configuration_figures(scenario, *report.facts), feature_figures(report),
-          fullest_stage_figures(report), {"stages", list_of(report.memory, stage_figures)},
+  return {configuration_figures(scenario, *report.facts),
+          feature_figures(report),
+          fullest_stage_figures(report),
+          {"stages", list_of(report.memory, stage_figures)},
           noted(report.notes)};
 }
 

@@ -109,7 +109,8 @@ void add_step_answer(Document& document, const Scenario& scenario, const Report&
   add_optional_lines(document, Need::kMedium, exchange_lines(report));
   for (const Note& note : report.notes)
     if (is_network_note(note) && note.code != kNetworkProfileCode) {
-      document.optional(note.code == kLosslessCode ? Need::kLow : Need::kEssential).line("network", note.text);
+      document.optional(note.code == kLosslessCode ? Need::kLow : Need::kEssential)
+          .line("network", note.text);
       document.explains(note.code);
     }
   document.lines(more);

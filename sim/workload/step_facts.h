@@ -93,7 +93,7 @@ struct StepFacts : WorkloadFacts {
   /// for this workload.
   Grade stack_grade = Grade::kAssumed;
   double stack_sigma = 0;
-  std::vector<Problem> doubts;        ///< inputs that are likely mistakes
+  std::vector<Problem> doubts;  ///< inputs that are likely mistakes
   /// Whether the programs declare their buffers, which is required to predict memory.
   bool has_memory = true;
   bool is_captured = false;  ///< The step was recorded from the user's script.

@@ -115,7 +115,7 @@ struct BenchFigures {
 };
 
 BenchFigures figures_of(const CollectiveSetup& setup, const ConcurrentBench& bench,
-                   const AlikeGroups& row) {
+                        const AlikeGroups& row) {
   const auto& group = bench.groups()[row.first];
   const double factor = busbw_factor(setup.op, static_cast<int>(group.size()));
   const Seconds alone = row.outcome.alone.uncontended, together = row.outcome.together;

@@ -61,15 +61,17 @@ Answer jobs_answer(const SharedCluster& cluster, const SharedPrediction& predict
     jobs.push_back(outcome_figures(cluster.jobs[id], prediction.jobs[id]));
   const auto document = [&, jobs](Detail detail) {
     Document text(detail);
-    text.title(fmt::format("{}: {} on {}", cluster.name, counted(std::ssize(jobs), "job"), cluster.topology.name));
-    text.table(table_of(jobs, {{"name", "job"},
-                               {"gpus_text", "GPUs"},
-                               {"start_s", "start"},
-                               {"steps", "steps"},
-                               {"expected_step_time_alone_s", "alone"},
-                               {"expected_step_time_s", "together"},
-                               {"slowdown", "slowdown", [](double ratio) { return fmt::format("{:.4f}", ratio); }},
-                               {"grade", "grade"}}));
+    text.title(fmt::format("{}: {} on {}", cluster.name, counted(std::ssize(jobs), "job"),
+                           cluster.topology.name));
+    text.table(table_of(
+        jobs, {{"name", "job"},
+               {"gpus_text", "GPUs"},
+               {"start_s", "start"},
+               {"steps", "steps"},
+               {"expected_step_time_alone_s", "alone"},
+               {"expected_step_time_s", "together"},
+               {"slowdown", "slowdown", [](double ratio) { return fmt::format("{:.4f}", ratio); }},
+               {"grade", "grade"}}));
     text.paragraph(own_runs_paragraph(cluster.jobs.front().scenario));
     add_hot_links(text, prediction.hot_links);
     return text;
@@ -128,12 +130,15 @@ std::string shared_cluster_of(const std::vector<std::string>& files, const Libra
       gpus.push_back(first_gpu + rank + rank / used * idle);
     const bool is_repeated = std::ranges::count(files, file) > 1;
     jobs.push_back({{"name", is_repeated ? fmt::format("{} from GPU {}", file, first_gpu) : file},
-                    {"scenario", file}, {"gpus", gpus}});
+                    {"scenario", file},
+                    {"gpus", gpus}});
     first_gpu = 0;
     for (const NodeGroup& group : cluster.groups_for(gpus.back() + 1))
       first_gpu += group.num_nodes * group.node.gpus;
   }
-  return json_text(Figures{{"name", "on consecutive nodes"}, {"topology", parse_json_or_text(topology)}, {"jobs", jobs}});
+  return json_text(Figures{{"name", "on consecutive nodes"},
+                           {"topology", parse_json_or_text(topology)},
+                           {"jobs", jobs}});
 }
 
 /// Adds those of `runs` to `stored` that it lacks.

@@ -29,7 +29,8 @@ constexpr Mode kCapturedMemory = {.name = "the memory of a capture",
                                   .ignores = {kWholeRunFlags, "--samples"}};
 
 /// `search` is the command that looks for a plan, or empty if the job needs none.
-Document with_next_command(Document document, const std::vector<std::string>& search, const Options& options) {
+Document with_next_command(Document document, const std::vector<std::string>& search,
+                           const Options& options) {
   add_next_command(document, search.empty() ? "Predict the step" : "Find a plan",
                    search.empty() ? job_command("predict", options, true) : search, "--verbose");
   return document;
@@ -45,9 +46,12 @@ int memory_command(const MemoryArguments& arguments, const Options& options) {
   if (workload.kind() == WorkloadKind::kRl) {  // Its report has the memory of each phase.
     const RlScenario scenario = with_tokens(workload, arguments.scenario.tokens()).rl();
     const RlPrediction prediction = predict_rl_with_progress(scenario);
-    print(arguments.json ? rl_json(scenario, prediction)
-                         : answer_text(with_next_command(rl_memory_document(scenario, prediction, arguments.detail()),
-                                  job_command("search", options, false), options), workload.source().notes));
+    print(arguments.json
+              ? rl_json(scenario, prediction)
+              : answer_text(
+                    with_next_command(rl_memory_document(scenario, prediction, arguments.detail()),
+                                      job_command("search", options, false), options),
+                    workload.source().notes));
     return 0;
   }
   Scenario scenario = workload.scenario();
@@ -81,7 +85,10 @@ int memory_command(const MemoryArguments& arguments, const Options& options) {
   const auto document = [&](Detail detail) {
     return with_next_command(memory_document(scenario, report, detail), search, options);
   };
-  print_answer({.schema = "stepcast.memory/2", .figures = memory_figures(scenario, report), .document = document}, arguments);
+  print_answer({.schema = "stepcast.memory/2",
+                .figures = memory_figures(scenario, report),
+                .document = document},
+               arguments);
   return 0;
 }
 

@@ -169,8 +169,9 @@ constexpr Mode kRlStep = {
     .rejection = ErrorKind::kUnsupported};
 
 /// Adds what only a terminal shows after the answer for a step.
-void add_step_ending(Document& document, const PredictArguments& arguments, const Scenario& scenario,
-                     const Report& report, std::span<const Assessment> runs, const Options& flags, bool is_searched) {
+void add_step_ending(Document& document, const PredictArguments& arguments,
+                     const Scenario& scenario, const Report& report,
+                     std::span<const Assessment> runs, const Options& flags, bool is_searched) {
   if (arguments.memory) {
     document.gap();
     add_peak(document, report);
@@ -260,7 +261,8 @@ int predict_step(const PredictArguments& arguments, const Workload& workload,
   answer.document = [&, of_step = answer.document](Detail detail) {
     Document document = of_step(detail);
     if (detail != Detail::kPage)
-      add_step_ending(document, arguments, scenario, report, shown, flags, source.has_searched_plan);
+      add_step_ending(document, arguments, scenario, report, shown, flags,
+                      source.has_searched_plan);
     return document;
   };
   if (!arguments.json && shown.empty() && arguments.verdict.is_given())

@@ -59,10 +59,13 @@ int replay_command(const ReplayArguments& arguments) {
   for (const Share& share : prediction.report.compute) compute += share.time;
   Answer answer = prediction_answer(scenario, prediction);
   answer.schema = "stepcast.replay/2";
-  answer.figures.add({{"nodes", nodes}, {"cpu_nodes", cpu_nodes}, {"compute_s", compute},
+  answer.figures.add({{"nodes", nodes},
+                      {"cpu_nodes", cpu_nodes},
+                      {"compute_s", compute},
                       {"network_grade", name_of(scenario.network_profile.grade)}});
   answer.document = [&, of_step = answer.document](Detail detail) {
-    return detail == Detail::kPage ? of_step(detail) : details_document(scenario, prediction.report, detail);
+    return detail == Detail::kPage ? of_step(detail)
+                                   : details_document(scenario, prediction.report, detail);
   };
   print_answer(answer, arguments);
   return 0;

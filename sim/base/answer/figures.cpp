@@ -188,9 +188,10 @@ Table table_of(std::span<const Figures> rows, const std::vector<FigureColumn>& c
         std::ranges::none_of(values, [](const Datum& value) { return value.number().has_value(); });
     for (std::size_t row = 0; row < rows.size(); ++row) {
       const Datum& value = values[row];
-      table.rows[row].cells.push_back(value.is_absent()                 ? "-"
-                                      : column.format && value.number() ? column.format(*value.number())
-                                                                        : value.text());
+      table.rows[row].cells.push_back(value.is_absent() ? "-"
+                                      : column.format && value.number()
+                                          ? column.format(*value.number())
+                                          : value.text());
     }
   }
   return table;

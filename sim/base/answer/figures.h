@@ -6,8 +6,8 @@
 //             {"start_s", job.start},                  // Seconds, which a table shows as "1.2 s"
 //             {"steps", when(job.ends, job.steps)},    // omitted unless the job ends
 //             {"run", Figures{{"time_s", job.time}}},  // a nested object
-//             step_figures(job.scenario, job.report),  // adds the figures and notes of another list
-//             row_name(job.name)};
+//             step_figures(job.scenario, job.report),  // adds the figures and notes of another
+//             list row_name(job.name)};
 //   }
 //   const std::vector<Figures> rows = list_of(jobs, job_figures);
 //   document.table(table_of(rows, {{"name", "job"}, {"run.time_s", "time"}}));
@@ -95,8 +95,8 @@ struct Figure {
   Figure(std::string name, Datum datum) : key(std::move(name)), value(std::move(datum)) {}
   /// Stands for all the figures and notes of `others`, which must be an object or absent.
   template <typename Others>
-  requires std::same_as<Others, Figures> || std::same_as<Others, Datum>
-  Figure(Others others) : value(std::move(others)) {}  // NOLINT(google-explicit-constructor)
+  requires std::same_as<Others, Figures> || std::same_as<Others, Datum> Figure(Others others)
+      : value(std::move(others)) {}  // NOLINT(google-explicit-constructor)
 
   std::string key;
   Datum value;

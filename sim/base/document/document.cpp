@@ -62,18 +62,22 @@ void Document::insert_warnings(const std::vector<std::string>& texts) {
   for (const std::string& text : texts) {
     lines += screen_lines_of(wrap_text(text, margin_));
     if (!added.empty() && lines > kMaxLines && !shows(Detail::kVerbose)) {
-      added.emplace_back(Line{"warning", fmt::format("--verbose shows {} more", texts.size() - added.size()),
+      added.emplace_back(Line{"warning",
+                              fmt::format("--verbose shows {} more", texts.size() - added.size()),
                               " ", warnings_width_});
       break;
     }
-    added.push_back(shows(Detail::kPage) ? Block(Paragraph{"Warning: " + text, " ", warnings_width_})
-                                         : Block(Line{"warning", text, " ", warnings_width_}));
+    added.push_back(shows(Detail::kPage)
+                        ? Block(Paragraph{"Warning: " + text, " ", warnings_width_})
+                        : Block(Line{"warning", text, " ", warnings_width_}));
   }
   if (shows(Detail::kPage)) {
     added.emplace(added.begin(), Group{"cautions"});
     added.emplace_back(Group{""});
   }
-  const auto begins_details = [](const Block& block) { return std::holds_alternative<Details>(block); };
+  const auto begins_details = [](const Block& block) {
+    return std::holds_alternative<Details>(block);
+  };
   const auto details =
       static_cast<std::size_t>(std::ranges::find_if(blocks_, begins_details) - blocks_.begin());
   const std::size_t usual = std::min(details, shows(Detail::kPage) ? 1 : ending_at_);

@@ -120,8 +120,8 @@ class Document {
     add(Command{std::move(label), std::move(words)});
   }
   void table(Table table) { add(std::move(table)); }
-  /// Marks the place of the warnings, unless an earlier call has. By default, they precede the details and the ending; on a
-  /// page, they follow the title.
+  /// Marks the place of the warnings, unless an earlier call has. By default, they precede the
+  /// details and the ending; on a page, they follow the title.
   void place_warnings() {
     if (warnings_at_ == SIZE_MAX) warnings_at_ = blocks_.size(), warnings_width_ = width_;
   }

@@ -108,8 +108,7 @@ void add_money(const Scenario& scenario, Report& report) {
   }
   if (const std::string why = scenario.rental_terms ? refusal(*scenario.rental_terms, bill) : "";
       !why.empty())
-    report.add_note(
-        warning_note(kUnmetTermsCode, "the rental of prices.terms " + why));
+    report.add_note(warning_note(kUnmetTermsCode, "the rental of prices.terms " + why));
 }
 
 }  // namespace stepcast

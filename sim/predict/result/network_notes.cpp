@@ -11,7 +11,8 @@
 namespace stepcast {
 namespace {
 
-constexpr std::string_view kSlowFabricCode = "slow_fabric", kFaultsCode = "network_faults", kWanBufferCode = "wan_buffer_limit";
+constexpr std::string_view kSlowFabricCode = "slow_fabric", kFaultsCode = "network_faults",
+                           kWanBufferCode = "wan_buffer_limit";
 
 /// Returns a note if NCCL's buffer size, rather than bandwidth, limits transfers over the WAN, and
 /// "" otherwise. An NCCL connection sends at most one buffer per round trip. The buffers count as
@@ -43,8 +44,8 @@ bool assumes_lossless_ethernet(const Topology& topology) {
 }
 
 bool is_network_note(const Note& note) {
-  return note.code == kLosslessCode || note.code == kNetworkProfileCode || note.code == kSlowFabricCode ||
-         note.code == kFaultsCode || note.code == kWanBufferCode;
+  return note.code == kLosslessCode || note.code == kNetworkProfileCode ||
+         note.code == kSlowFabricCode || note.code == kFaultsCode || note.code == kWanBufferCode;
 }
 
 std::vector<Note> network_notes(const Scenario& scenario, const Report& report) {
@@ -52,20 +53,21 @@ std::vector<Note> network_notes(const Scenario& scenario, const Report& report) 
   const NetworkProfile& profile = scenario.network_profile;
   const bool is_slow = profile.has_slow_fabric && report.num_nodes > 1;
   if (scenario.num_gpus > 1 && !profile.note.empty() && !is_slow)
-    notes.push_back(assumption_note(kNetworkProfileCode, profile.note, {{"network_profile", profile.name}}));
+    notes.push_back(
+        assumption_note(kNetworkProfileCode, profile.note, {{"network_profile", profile.name}}));
   if (report.num_nodes == 1) return notes;
   if (assumes_lossless_ethernet(scenario.topology))
     notes.push_back(assumption_note(kLosslessCode, kLosslessNote));
   if (is_slow)
-    notes.push_back(warning_note(kSlowFabricCode, profile.note, {{"network_profile", profile.name}}));
+    notes.push_back(
+        warning_note(kSlowFabricCode, profile.note, {{"network_profile", profile.name}}));
   std::string faults;
   for (const std::string& fault : fault_texts(scenario.topology))
     faults += (faults.empty() ? "faults: " : "; ") + fault;
   if (!faults.empty()) notes.push_back(warning_note(kFaultsCode, faults));
   if (const std::string wan = wan_buffer_note(scenario, report); !wan.empty())
-    notes.push_back(
-        warning_note(kWanBufferCode, wan,
-                     {{"connection_buffer", to_text(profile.connection_buffer)}}));
+    notes.push_back(warning_note(kWanBufferCode, wan,
+                                 {{"connection_buffer", to_text(profile.connection_buffer)}}));
   return notes;
 }
 

@@ -5,12 +5,12 @@
 #include <memory>
 
 #include "sim/apps/choose/advice/advice_report.h"
+#include "sim/apps/html/pages/report_page.h"
 #include "sim/base/copy_json.h"
 #include "sim/base/input_guard.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/named_by.h"
 #include "sim/base/output/output_path.h"
-#include "sim/apps/html/pages/report_page.h"
 #include "sim/scenario/resolve.h"
 #include "sim/stepcast.h"
 #include "sim/workload/recorded_step.h"
@@ -186,17 +186,17 @@ int capture_command(CaptureArguments arguments) {
   }();
   Answer answer = prediction_answer(scenario, prediction);
   answer.document = [&, of_step = answer.document](Detail detail) {
-  Document document = of_step(detail);
-  const std::optional<Advice> advice = incidental_advice(scenario, prediction.report);
-  add_next_command(
-      document,
-      advice && advice->has_findings()
-          ? advice_headline(*advice) + (advice->edits.empty() ? "" : " (unchecked)")
-          : "Find the bottleneck",
-      {"stepcast explain", pasteable(arguments.output)},
-      "--verbose. For other GPUs: stepcast search with --tokens or --samples, and --deadline");
-  return document;
-};
+    Document document = of_step(detail);
+    const std::optional<Advice> advice = incidental_advice(scenario, prediction.report);
+    add_next_command(
+        document,
+        advice && advice->has_findings()
+            ? advice_headline(*advice) + (advice->edits.empty() ? "" : " (unchecked)")
+            : "Find the bottleneck",
+        {"stepcast explain", pasteable(arguments.output)},
+        "--verbose. For other GPUs: stepcast search with --tokens or --samples, and --deadline");
+    return document;
+  };
   constexpr std::size_t kLinesOfProgress = 3;
   print_answer(answer, arguments, {.used_lines = kLinesOfProgress});
   return 0;

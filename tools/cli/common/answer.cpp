@@ -78,7 +78,8 @@ void print_answer(const Answer& answer, const FormatArguments& formats, const Pr
   if (PrintedText* const printed = PrintedText::active(); printed && printed->wants_display)
     set_display(*printed, document(), how);
   if (formats.json)  // The command may print further warnings before it ends.
-    print_at_end([answer, &notes = printed_notes()] { return to_json(answer, notes); }, how.names_later_file);
+    print_at_end([answer, &notes = printed_notes()] { return to_json(answer, notes); },
+                 how.names_later_file);
   else
     print_at_end([text = screen_text(document(), how)] { return text; }, how.names_later_file);
   if (how.is_long_work) write_answer_files(answer, formats);

@@ -15,8 +15,8 @@
 #include "sim/base/quantity_text.h"
 #include "sim/predict/facts.h"
 #include "sim/report/evidence_report.h"
-#include "sim/report/report_json.h"
 #include "sim/report/facts_report.h"
+#include "sim/report/report_json.h"
 #include "sim/topology/device_labels.h"
 #include "sim/workload/recorded_step.h"
 

@@ -14,8 +14,8 @@
 #include "sim/base/text/shown_unit.h"
 #include "sim/report/answer_parts.h"
 #include "sim/report/evidence_report.h"
-#include "sim/report/report_json.h"
 #include "sim/report/facts_report.h"
+#include "sim/report/report_json.h"
 #include "sim/stepcast.h"
 #include "sim/topology/device_labels.h"
 

@@ -122,7 +122,7 @@ bool offloads_needlessly(const Scenario& question, const Outcome& answer) {
 /// without headroom, and then with optimizer offloading. For the Hugging Face Trainer, the last
 /// resort is context parallelism and activation offloading instead.
 Outcome answer_question(const Scenario& question, std::size_t index, SearchOptions options,
-                       const Deadline& deadline, KnownMemory known = {}) {
+                        const Deadline& deadline, KnownMemory known = {}) {
   while (true) {
     Outcome answer{std::make_unique<QuestionSearch>(question, index, options, deadline), {}};
     answer.result = answer.search->run(std::move(known));

@@ -9,9 +9,9 @@
 #include "sim/predict/facts.h"
 #include "sim/predict/result/money.h"
 #include "sim/report/evidence_report.h"
-#include "sim/report/report_json.h"
 #include "sim/report/facts_report.h"
 #include "sim/report/owned_cost.h"
+#include "sim/report/report_json.h"
 #include "sim/report/training_cost.h"
 
 namespace stepcast {
@@ -120,7 +120,9 @@ std::string search_json(const SearchResult& result) {
   json.member("model", scenario.model.name);
   json.member("topology", scenario.topology.name);
   json.member("stack", scenario.stack.name);
-  write_members(json, memory_assumption_figures(workload_facts(result.questions[result.plans.empty() ? 0 : result.plans.front().question])));
+  write_members(json,
+                memory_assumption_figures(workload_facts(
+                    result.questions[result.plans.empty() ? 0 : result.plans.front().question])));
   write_members(json, own_run_figures(scenario));
   const std::vector<WeakGround> grounds = weak_grounds_of_winner(result);
   write_warnings(json, with_notes(scenario.coded_input_warnings, grounds));

@@ -260,8 +260,9 @@ Document step_document(const Scenario& scenario, const Report& report, Detail de
   return report_document(scenario, report, detail, more, add_sections);
 }
 
-std::string step_page(const Document& document, const Scenario& scenario, const Prediction& prediction,
-                      const SimulateOptions& options, std::span<const Assessment> runs) {
+std::string step_page(const Document& document, const Scenario& scenario,
+                      const Prediction& prediction, const SimulateOptions& options,
+                      std::span<const Assessment> runs) {
   const Report& report = prediction.report;
   return document_page(
       document,
@@ -287,10 +288,17 @@ std::string step_page(const Document& document, const Scenario& scenario, const 
 Answer prediction_answer(const Scenario& scenario, const Prediction& prediction,
                          const SimulateOptions& options, const LabeledLines& more,
                          std::span<const Assessment> runs) {
-  return {.schema = kResultSchema,
-          .figures = report_figures(scenario, prediction.job, prediction.simulation, prediction.report),
-          .document = [&, more, runs](Detail detail) { return step_document(scenario, prediction.report, detail, more, runs); },
-          .page = [&, options, runs](const Document& document) { return step_page(document, scenario, prediction, options, runs); }};
+  return {
+      .schema = kResultSchema,
+      .figures = report_figures(scenario, prediction.job, prediction.simulation, prediction.report),
+      .document =
+          [&, more, runs](Detail detail) {
+            return step_document(scenario, prediction.report, detail, more, runs);
+          },
+      .page =
+          [&, options, runs](const Document& document) {
+            return step_page(document, scenario, prediction, options, runs);
+          }};
 }
 
 }  // namespace stepcast

@@ -9,9 +9,9 @@
 
 namespace stepcast {
 
-/// Returns the answer for `prediction`. It refers to `scenario`, `prediction` and `runs`, which must
-/// outlive it. `more` has extra lines for the summary. If the first of the measured `runs` is a run
-/// of this job, the answer leads with its verdict.
+/// Returns the answer for `prediction`. It refers to `scenario`, `prediction` and `runs`, which
+/// must outlive it. `more` has extra lines for the summary. If the first of the measured `runs` is
+/// a run of this job, the answer leads with its verdict.
 ///
 /// The page needs a prediction with timeline spans (SimulateOptions::spans). To find the time lost
 /// at each network level, it simulates the step again for each level with `options`.

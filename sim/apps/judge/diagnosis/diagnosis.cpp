@@ -51,7 +51,8 @@ void add_prediction(const RankTimeline& trace, const DiagnoseOptions& options,
         warning_note("single_process",
                      "the trace has neither a world size nor a collective, but the scenario has " +
                          counted(ranks, "rank") + "; give the scenario of the traced run"));
-  for (const Note& note : prediction.report.facts->coded_warnings) diagnosis.warnings.push_back(note);
+  for (const Note& note : prediction.report.facts->coded_warnings)
+    diagnosis.warnings.push_back(note);
   diagnosis.predicted = predicted_split(prediction, rank);
   const auto is_of_other_step = [](const Note& warning) {
     return is_listed(warning.code, "other_rank_count single_process steps_without_optimizer");
