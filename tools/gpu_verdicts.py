@@ -249,7 +249,7 @@ def profile_of_scenario(results):
 
 
 def predicted_from_profile(results, part):
-    predicted = number(results.document(part), "step_time_s", part)
+    predicted = number(results.document(part).get("simulated"), "step_time_s", part)
     name = results.parts[part]["predicts"]
     measured = number(measured_run(results, name)[1], "measured_step_time_s", name)
     error = predicted / measured - 1

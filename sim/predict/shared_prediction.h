@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "sim/predict/hot_links.h"
+#include "sim/predict/result/step_report.h"
 #include "sim/scenario/shared_cluster.h"
 
 namespace stepcast {

@@ -259,7 +259,7 @@ TEST(CudaKernels, ReleasedRecordsGetTheAttentionThatPyTorchChooses) {
   };
   const Report flash = report("flash", ""), released = report("cudnn", "");
   EXPECT_EQ(released.step_time, flash.step_time);
-  EXPECT_EQ(released.facts->warnings.size(), flash.facts->warnings.size() + 1);
+  EXPECT_EQ(released.facts->coded_warnings.size(), flash.facts->coded_warnings.size() + 1);
   EXPECT_LT(report("cudnn", R"("steps": 3, )").step_time, flash.step_time * 0.8);
 }
 

@@ -77,7 +77,7 @@ TEST_F(ImportLog, MeasuredTakesALogAsItTakesItsImport) {
   // A logged time is used only if it is near the simulated one, a few milliseconds for this model.
   ASSERT_EQ(import({"table.log"}).exit_code, 0);
   const std::string simulated = stepcast({"predict", "mine.json", "--json"}).out;
-  const double seconds = number_at(parse_json(simulated, "").root(), {"step_time_s"});
+  const double seconds = number_at(parse_json(simulated, "").root(), {"simulated", "step_time_s"});
   std::string log = read_text_file(folder_.path("table.log"), 1 << 20);
   for (int step = 10; step <= 40; step += 10)
     log += printed(" iteration %d/ 100 | elapsed time per iteration (ms): %.3f |\n", step,
@@ -95,8 +95,8 @@ TEST_F(ImportLog, MeasuredTakesALogAsItTakesItsImport) {
 TEST_F(ImportLog, PredictComparesLikeWithLike) {
   ASSERT_EQ(import({"train.log"}).exit_code, 0);
   const JsonValue report = parse_json(stepcast({"predict", "mine.json", "--json"}).out, "").root();
-  EXPECT_NEAR(number_at(report, {"measured", "error"}),
-              number_at(report, {"step_time_s"}) / 0.25 - 1, 1e-9);
+  EXPECT_NEAR(number_at(report, {"measured", "simulated", "error"}),
+              number_at(report, {"simulated", "step_time_s"}) / 0.25 - 1, 1e-9);
   EXPECT_EQ(number_at(report, {"measured", "steps"}), 30);
   EXPECT_EQ(number_at(report, {"measured", "allocated_memory", "measured_bytes"}), 1 << 30);
   EXPECT_EQ(number_at(report, {"measured", "reserved_memory", "measured_bytes"}), 2.0 * (1 << 30));

@@ -31,7 +31,7 @@ TEST(JobsCommand, TheShippedExampleSlowsBothJobsDown) {
   ASSERT_EQ(jobs.size(), 2u);
   for (const JsonValue& job : jobs) {
     EXPECT_GT(number(job, "slowdown"), 1.01);
-    EXPECT_NEAR(number(job, "step_time_s") / number(job, "step_time_alone_s"),
+    EXPECT_NEAR(number(job, "expected_step_time_s") / number(job, "expected_step_time_alone_s"),
                 number(job, "slowdown"), 1e-9);
   }
   EXPECT_EQ(stepcast_run({"check", kExample}).exit_code, 0);
@@ -69,7 +69,8 @@ TEST(JobsCommand, FoldingAndRepetitionChangeNothing) {
   const auto a = jobs_of(folded),
              b = jobs_of(stepcast_run({"jobs", kExample, "--json", "--no-fold"}));
   for (std::size_t i = 0; i < a.size(); ++i)
-    EXPECT_NEAR(number(a[i], "step_time_s") / number(b[i], "step_time_s"), 1, 1e-9);
+    EXPECT_NEAR(number(a[i], "expected_step_time_s") / number(b[i], "expected_step_time_s"), 1,
+                1e-9);
 }
 
 TEST(JobsCommand, OneJobAloneIsWhatPredictSays) {
@@ -80,8 +81,8 @@ TEST(JobsCommand, OneJobAloneIsWhatPredictSays) {
   const ProgramRun predicted = stepcast_run(
       {"predict", std::string(STEPCAST_SOURCE_DIR) + "/scenarios/gpt-22b-8xa100-selective.json",
        "--json"});
-  const double step = number(parse_json(predicted.out, "stdout").root(), "step_time_s");
-  EXPECT_EQ(number(jobs.at(0), "step_time_alone_s"), step);
+  const double step = number(parse_json(predicted.out, "stdout").root(), "expected_step_time_s");
+  EXPECT_EQ(number(jobs.at(0), "expected_step_time_alone_s"), step);
   EXPECT_EQ(number(jobs.at(0), "slowdown"), 1);
   EXPECT_NE(stepcast_run({"jobs", file}).out.find("one: 1 job on dgx-a100-80g"), std::string::npos);
 }
@@ -103,8 +104,8 @@ TEST(JobsCommand, ScenariosKeepTheirGpusPerNodeAndTheirWarnings) {
   const ProgramRun ran = stepcast_run({"jobs", spread, imported, "--json"});
   const auto jobs = jobs_of(ran);
   const ProgramRun alone = stepcast_run({"predict", spread, "--json"});
-  EXPECT_NEAR(number(jobs.at(0), "step_time_alone_s"),
-              number(parse_json(alone.out, "stdout").root(), "step_time_s"), 1e-9);
+  EXPECT_NEAR(number(jobs.at(0), "expected_step_time_alone_s"),
+              number(parse_json(alone.out, "stdout").root(), "expected_step_time_s"), 1e-9);
   // Four ranks at two per node take two nodes of eight GPUs.
   EXPECT_EQ(number(jobs.at(1), "first_gpu"), 16);
   EXPECT_NE(ran.out.find("the import left out a custom loss"), std::string::npos) << ran.out;

@@ -24,8 +24,12 @@ double figure(const JsonValue& report, const char* key) {
   return value_at(report, {key}).as_number().value();
 }
 
+double simulated_step(const JsonValue& report) {
+  return figure(value_at(report, {"simulated"}), "step_time_s");
+}
+
 double slowdown(const JsonValue& report) {
-  return figure(report, "expected_step_time_s") / figure(report, "step_time_s");
+  return figure(report, "expected_step_time_s") / simulated_step(report);
 }
 
 class Measured : public testing::Test {
@@ -53,7 +57,7 @@ class Measured : public testing::Test {
 
   /// Writes that scenario with a measured step of `ratio` times the simulated one.
   std::string timed(const std::string& file, int gpus, int tokens, double ratio) const {
-    const double step = figure(answer({"predict", scenario(file, gpus, tokens)}), "step_time_s");
+    const double step = simulated_step(answer({"predict", scenario(file, gpus, tokens)}));
     return scenario(file, gpus, tokens,
                     printed(R"(, "measured": {"step_time": "%.6f s"})", ratio * step));
   }
@@ -86,7 +90,7 @@ TEST_F(Measured, RunsMoveTheExpectedTimeAndNarrowItButLeaveTheSimulation) {
   const JsonValue none = answer({"predict", target});
   const JsonValue one = answer({"predict", target, "--measured", "runs/a.json"});
   const JsonValue three = answer({"predict", target, "--measured", "runs"});
-  EXPECT_EQ(figure(three, "step_time_s"), figure(none, "step_time_s"));
+  EXPECT_EQ(simulated_step(three), simulated_step(none));
   EXPECT_NEAR(slowdown(none), 1, 0.05);
   EXPECT_NEAR(slowdown(one), 1.2, 0.06);
   EXPECT_NEAR(slowdown(three), 1.2, 0.02);
@@ -122,7 +126,7 @@ TEST_F(Measured, TheTargetKeepsItsSwitches) {
   const Words ask = {"predict", scenario("target.json", 8, 2048), "--set", "stack.compile=false"};
   Words with_run = ask;
   with_run.insert(with_run.end(), {"--measured", timed("run.json", 8, 4096, 1.1)});
-  EXPECT_EQ(figure(answer(with_run), "step_time_s"), figure(answer(ask), "step_time_s"));
+  EXPECT_EQ(simulated_step(answer(with_run)), simulated_step(answer(ask)));
 }
 
 TEST_F(Measured, PeakMemoryCorrectsMemoryAlone) {

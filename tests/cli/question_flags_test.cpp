@@ -26,7 +26,7 @@ JsonValue json_of_run(const ProgramRun& run) {
 
 double step_time_of(Words words, const Words& more = {}) {
   words.emplace_back("--json");
-  return *json_of_run(run_command(words, more)).member("step_time_s")->as_number();
+  return *json_of_run(run_command(words, more)).member("expected_step_time_s")->as_number();
 }
 
 const Words kLlamaQuestion = {
@@ -90,7 +90,7 @@ TEST(SearchToLaunch, SavesTheWinnerAndPrintsItsScript) {
   const JsonValue result = json_of_run(run_command(saving, kLlamaQuestion));
   EXPECT_EQ(result.member("best_by_gpus")->elements().size(), 2u);
   const double best =
-      *result.member("plans")->elements().front().member("step_time_s")->as_number();
+      *result.member("plans")->elements().front().member("expected_step_time_s")->as_number();
   EXPECT_NEAR(step_time_of({"predict", saved}), best, 1e-9 * best);
   EXPECT_EQ(read_json_file(saved).root().member("model")->as_string(), "llama3-8b");
   Words launching = search;

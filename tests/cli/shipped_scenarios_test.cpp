@@ -28,21 +28,22 @@ TEST_P(ShippedScenario, PredictsSomethingNearThePublishedTime) {
   const ProgramRun run = run_program({STEPCAST_BINARY, "predict", file.string(), "--json"});
   ASSERT_EQ(run.exit_code, 0) << run.err;
   const JsonValue root = parse_json(run.out, "stdout").root();
-  const double step_time = *root.member("step_time_s")->as_number();
+  const JsonValue simulated = *root.member("simulated");
+  const double step_time = *simulated.member("step_time_s")->as_number();
   EXPECT_LT(*root.member("step_time_low_s")->as_number(), step_time);
   EXPECT_GT(*root.member("step_time_high_s")->as_number(), step_time);
-  const double mfu = *root.member("model_flops_utilization")->as_number();
+  const double mfu = *simulated.member("model_flops_utilization")->as_number();
   EXPECT_GT(mfu, 0.04);  // ranks that share a GPU and talk through the host have the least
   EXPECT_LT(mfu, 0.8);
   // Fused attention skips what is masked, half of all scores, and model FLOPs don't.
-  EXPECT_GE(*root.member("hardware_flops_utilization")->as_number(), 0.5 * mfu);
+  EXPECT_GE(*simulated.member("hardware_flops_utilization")->as_number(), 0.5 * mfu);
   EXPECT_LE(*root.member("reserved_memory_bytes")->as_number(),
             *root.member("memory_capacity_bytes")->as_number());
   const auto published = root.member("published");
   if (!published) return;
   // CLIP's paper gives days alone, and names neither its software nor its network.
   const double most = GetParam() == "clip-vit-large-14-256xv100" ? 0.4 : 0.3;
-  EXPECT_NEAR(*published->member("error")->as_number(), 0, most)
+  EXPECT_NEAR(*published->member("simulated")->member("error")->as_number(), 0, most)
       << "published: " << *published->member("step_time_s")->as_number() << " s";
 }
 

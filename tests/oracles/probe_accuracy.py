@@ -74,7 +74,7 @@ def write_measured(file: pathlib.Path, scenario: Scenario, seconds: float) -> No
 def constants_and_sigmas(stepcast: Stepcast, folder: pathlib.Path, probe: Scenario) -> list[tuple[str, float, float]]:
     """Returns the constants that `stepcast fit` may move for a run on two nodes, with their priors."""
     file = folder / "prior.json"
-    write_measured(file, probe, stepcast.json("predict", probe)["step_time_s"])
+    write_measured(file, probe, stepcast.json("predict", probe)["simulated"]["step_time_s"])
     names = [row["name"] for row in stepcast.json("fit", file, "--leave-out", "none")["parameters"]]
     if "stack.network_efficiency" not in names:
         names.append("stack.network_efficiency")
@@ -105,11 +105,11 @@ def simulated_outcomes(stepcast: Stepcast, work: pathlib.Path, draws: int, seed:
         for _ in range(draws):
             hidden = [*hidden_overrides(constants, chance), "--ignore-memory"]
             for name, probe in probes.items():
-                seconds = stepcast.json("predict", probe, *hidden)["step_time_s"]
+                seconds = stepcast.json("predict", probe, *hidden)["simulated"]["step_time_s"]
                 write_measured(folder / f"{name}.json", probe, seconds * math.exp(chance.gauss(0, STEP_NOISE)))
             outcomes.append(Outcome(f"{target['model']} on {target['stack']}", before,
                                     stepcast.json("predict", target, "--measured", folder),
-                                    stepcast.json("predict", target, *hidden)["step_time_s"]))
+                                    stepcast.json("predict", target, *hidden)["simulated"]["step_time_s"]))
     return outcomes
 
 

@@ -33,6 +33,11 @@ Prediction predict_with_spans(const Scenario& scenario) {
   return predict(scenario, options);
 }
 
+std::string report_page(const Scenario& scenario, const Prediction& prediction) {
+  const Answer answer = prediction_answer(scenario, prediction);
+  return answer.page(document_of(answer, Detail::kPage));
+}
+
 /// Returns the total length of the segments of a bar.
 double length_of(const pugi::xml_node& drawing) {
   double length = 0;

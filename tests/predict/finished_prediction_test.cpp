@@ -65,7 +65,7 @@ TEST(FinishedReport, WarnsOnceOfUnmetRentalTerms) {
       llama({"run.tokens=1e11", R"(prices.terms={"term": "on_demand", "max_hours": 5})"});
   Report report = predict(scenario).report;
   raise_expectation(scenario, report.expected_step_time * 2, report);
-  EXPECT_EQ(std::ranges::count(report.coded_warnings, "rental_terms_not_met", &Note::code), 1);
+  EXPECT_EQ(std::ranges::count(report.notes, "rental_terms_not_met", &Note::code), 1);
   EXPECT_NE(to_text(report_document(scenario, report, Detail::kUsual)).find("prices.terms"),
             std::string::npos);
 }

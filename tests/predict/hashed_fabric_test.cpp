@@ -35,8 +35,8 @@ TEST(HashedFabric, FoldsAsASprayedOneDoes) {
   EXPECT_GT(hashed.report.step_time, sprayed.report.step_time * 1.05);
   EXPECT_LT(hashed.report.draws_from, hashed.report.step_time);
   EXPECT_GT(hashed.report.draws_to, hashed.report.step_time);
-  EXPECT_EQ(hashed.report.network_notes.size(), 1u);
-  EXPECT_TRUE(sprayed.report.network_notes.empty());
+  EXPECT_EQ(std::ranges::count(hashed.report.notes, "lossless_fabric", &Note::code), 1);
+  EXPECT_EQ(std::ranges::count(sprayed.report.notes, "lossless_fabric", &Note::code), 0);
 }
 
 TEST(HashedFabric, FoldingChangesNoResult) {
@@ -140,7 +140,7 @@ TEST(NetworkNotes, NameNcclsBufferWhereItLimitsAWan) {
         "plan": {}, "training": {"global_batch_size": 16, "seq_len": 1024}})",
                        Library{STEPCAST_SOURCE_DIR},
                        Overrides{"topology.network_profile.connection_buffer=" + buffer}))
-        .report.network_notes;
+        .report.warnings;
   };
   const std::vector<std::string> notes = notes_with("4MiB");
   ASSERT_EQ(notes.size(), 1u);

@@ -341,10 +341,9 @@ TEST(OptionBuffers, MegatronsCpuOptimizerHoldsSixteenBytesPerWeight) {
 }
 
 bool names_setting(const JobCase& input, const std::string& path) {
-  return std::ranges::any_of(
-      predict_memory(input.scenario()).coded_warnings, [&](const Note& note) {
-        return note.code == "setting_decides_fit" && note.text.find(path) != std::string::npos;
-      });
+  return std::ranges::any_of(predict_memory(input.scenario()).notes, [&](const Note& note) {
+    return note.code == "setting_decides_fit" && note.text.find(path) != std::string::npos;
+  });
 }
 
 // The unsharded gradients of 160 layers take at least 65 GiB.

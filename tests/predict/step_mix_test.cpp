@@ -121,12 +121,9 @@ TEST(StepMix, HasTheMemoryOfTheLongestSampleAndCountsRealTokens) {
   EXPECT_DOUBLE_EQ(report.tokens_per_s * report.step_time.value(), 8 * 300);
   EXPECT_EQ(report.run->steps, 3 * 126);  // An epoch ends with a step of one sample.
   EXPECT_EQ(report.run->tokens, 3 * 1001 * 300);
-  const JsonValue json = parse_json(report_json(scenario, prediction.job, prediction.simulation,
-                                                report, [](JsonWriter&) {}),
-                                    "")
-                             .root();
+  const Figures figures = report_figures(scenario, prediction.job, prediction.simulation, report);
   // Both samples of a microbatch are short in 9 of 16 cases.
-  EXPECT_NEAR(*json.member("lengths")->member("padded_tokens_per_step")->as_number(),
+  EXPECT_NEAR(*figures.at("lengths.padded_tokens_per_step").number(),
               8 * (9 * 100 + 7 * 900) / 16.0, 40);
   EXPECT_NE(report_table(scenario, report).find("2,400 real"), std::string::npos);
 }

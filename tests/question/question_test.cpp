@@ -141,7 +141,7 @@ TEST(Question, AnRlJobWarnsOfUnmetRentalTerms) {
                .sets = {R"(prices.terms={"term": "on_demand", "max_hours": 1})"}},
               library);
   const Report report = predict_rl(job.load_rl(library)).report;
-  EXPECT_EQ(std::ranges::count(report.coded_warnings, "rental_terms_not_met", &Note::code), 1);
+  EXPECT_EQ(std::ranges::count(report.notes, "rental_terms_not_met", &Note::code), 1);
 }
 
 TEST(Question, TheDefaultPromptIsWithinItsLimit) {

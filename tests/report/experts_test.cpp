@@ -7,7 +7,8 @@ namespace stepcast {
 namespace {
 
 std::string warning_of(const std::string& scenario) {
-  return predict(load_scenario(scenario, Library{STEPCAST_SOURCE_DIR})).report.warning;
+  return testing::PrintToString(
+      predict(load_scenario(scenario, Library{STEPCAST_SOURCE_DIR})).report.warnings);
 }
 
 TEST(Report, SaysThatWaitsForExpertsCanBeHidden) {

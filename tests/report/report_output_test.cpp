@@ -1,7 +1,7 @@
 // The two faces of a report: a page for people, a document for programs.
 #include <gtest/gtest.h>
 
-#include "sim/base/json_document.h"
+#include "sim/report/report_document.h"
 #include "sim/report/report_json.h"
 #include "sim/report/report_text.h"
 #include "tests/report/small_report.h"
@@ -60,7 +60,8 @@ TEST(ReportTable, FitsOnEightyColumns) {
   small.scenario.plan.schedule = "interleaved";
   small.scenario.plan.virtual_stages = 4;
   Report report = small.report();
-  report.warning = "words of a warning that is long enough to go over to another line of the page";
+  report.add_note(warning_note(
+      "long", "words of a warning that is long enough to go over to another line of the page"));
   report.rent_per_step = Dollars(1234);
   report.memory[0].name = "stage 10 of 16";
   report.memory[0].fit = Fit::kDoesNotFit;
@@ -82,7 +83,7 @@ TEST(ReportTable, NoLineEndsInBlanks) {
 
 TEST(MemoryTable, NamesThePeakAndItsBuffers) {
   const SmallReport small = small_report();
-  expect_parts(memory_table(small.scenario, small.report()),
+  expect_parts(to_text(memory_document(small.scenario, small.report(), Detail::kVerbose)),
                {"capacity 9.31 GiB", "peak of each GPU: forward, microbatch 1: alloc layer0.x",
                 "layer*.x", "layer*.weight"});
 }
@@ -91,27 +92,24 @@ TEST(ReportJson, FiguresAreThoseOfTheReport) {
   SmallReport small = small_report();
   small.scenario.published = {.step_time = Seconds(8), .peak_memory = {}, .source = "a paper"};
   const Report report = small.report();
-  const JsonValue root =
-      parse_json(report_json(small.scenario, small.job, small.simulation, report), "report").root();
-  const auto number = [&](const char* key) { return *root.member(key)->as_number(); };
-  EXPECT_EQ(root.member("schema")->as_string(), "stepcast.result/1");
-  EXPECT_EQ(number("step_time_s"), 10);
-  EXPECT_EQ(number("num_gpus"), 16);
-  EXPECT_EQ(number("peak_memory_bytes"), static_cast<double>(report.memory[0].peak.total.value()));
-  EXPECT_EQ(*root.member("published")->member("error")->as_number(), 0.25);
-  EXPECT_EQ(root.member("rank_classes")->elements().size(), 2u);
-  EXPECT_EQ(root.member("compute")->elements().front().member("name")->as_string(), "gemm");
+  const Figures figures = report_figures(small.scenario, small.job, small.simulation, report);
+  EXPECT_EQ(figures.at("simulated.step_time_s").number(), 10);
+  EXPECT_EQ(figures.at("num_gpus").number(), 16);
+  EXPECT_EQ(figures.at("peak_memory_bytes").number(), report.memory[0].peak.total.value());
+  EXPECT_EQ(figures.at("published.simulated.error").number(), 0.25);
+  EXPECT_EQ(figures.at("rank_classes").list()->size(), 2u);
+  EXPECT_EQ(figures.at("compute").list()->front().object()->at("name").text(), "gemm");
 }
 
 TEST(MemoryJson, HoldsTheMemoryKeysOfTheResult) {
   const SmallReport small = small_report();
   const Report report = small.report();
-  const JsonValue root = parse_json(memory_json(small.scenario, report), "memory").root();
-  const JsonValue whole =
-      parse_json(report_json(small.scenario, small.job, small.simulation, report), "report").root();
-  for (const std::string& key : root.keys()) EXPECT_TRUE(whole.member(key)) << key;
-  EXPECT_FALSE(root.member("step_time_s"));
-  EXPECT_EQ(root.member("stages")->elements().size(), 1u);
+  const Figures memory = memory_figures(small.scenario, report);
+  const Figures whole = report_figures(small.scenario, small.job, small.simulation, report);
+  for (const Figure& figure : memory.all())
+    EXPECT_EQ(json_text(whole.at(figure.key)), json_text(figure.value)) << figure.key;
+  EXPECT_TRUE(memory.at("expected_step_time_s").is_absent());
+  EXPECT_EQ(memory.at("stages").list()->size(), 1u);
 }
 
 TEST(ReportText, ARunIsGivenAsPeopleSayIt) {

@@ -88,14 +88,15 @@ TEST(Report, AStackBeyondWhatItWasFittedOnIsGradedDownAndSaysSo) {
   small.scenario.stack.fitted_generations = {"ampere", "hopper"};
   small.scenario.stack.fitted_precisions = {Dtype::kFp16};
   const Report known = small.report();
-  EXPECT_EQ(known.warning, "") << "fp16 and bf16 take the same kernels";
+  EXPECT_TRUE(known.warnings.empty()) << "fp16 and bf16 take the same kernels";
   EXPECT_EQ(known.grade, Grade::kFitted);
   small.scenario.stack.fitted_precisions = {Dtype::kFp8};
   const Report other_precision = small.report();
-  EXPECT_NE(other_precision.warning.find("was fitted on ampere and hopper in fp8, but this is bf16 "
-                                         "on hopper"),
+  EXPECT_NE(other_precision.warnings.at(0).find(
+                "was fitted on ampere and hopper in fp8, but this is bf16 "
+                "on hopper"),
             std::string::npos)
-      << other_precision.warning;
+      << other_precision.warnings.at(0);
   EXPECT_EQ(other_precision.grade, Grade::kTransferred);
   EXPECT_EQ(other_precision.step_time, known.step_time);
   EXPECT_GT(other_precision.relative_sigma, 2 * known.relative_sigma);

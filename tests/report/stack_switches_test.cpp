@@ -114,7 +114,7 @@ TEST(StackSwitches, CompileFusesTheModelButNotTheOptimizer) {
   EXPECT_GT(seconds_in(eager.compute, "norm"), 4 * seconds_in(compiled.compute, "norm"));
   EXPECT_NEAR(seconds_in(eager.compute, "optimizer"), seconds_in(compiled.compute, "optimizer"),
               1e-12);
-  EXPECT_EQ(eager.warning, "");
+  EXPECT_TRUE(eager.warnings.empty());
 }
 
 TEST(StackSwitches, RmsNormOfPyTorchIsOneKernelWithoutCompile) {

@@ -26,7 +26,7 @@ class Counting(InAFolder):
                 report = capture.report
                 self.assertEqual((report["global_batch_size"], capture.warnings), (samples, []))
                 per_second = report.get("tokens_per_s") or report["samples_per_s"]
-                self.assertAlmostEqual(per_second * report["step_time_s"], tokens_or_samples, 3)
+                self.assertAlmostEqual(per_second * report["simulated"]["step_time_s"], tokens_or_samples, 3)
                 self.assertRegex(report["counted"]["batch_source"], r" at counting.py:\d+$")
 
     def test_the_count_stays_in_an_answer_with_many_warnings(self) -> None:
@@ -54,7 +54,7 @@ class Counting(InAFolder):
         self.assertIn("second dimension", self.loop("sequence_first").warnings[0])
 
     def test_a_group_that_sums_statistics_is_data_parallel(self) -> None:
-        self.assertEqual(self.capture("counting.py statistics").report["plan"], "dp 8, sharded")
+        self.assertEqual(self.capture("counting.py statistics").report["plan_text"], "dp 8, sharded")
 
     def test_a_rare_optimizer_makes_the_step_a_period(self) -> None:
         capture = self.loop("critic")
@@ -75,7 +75,7 @@ class Counting(InAFolder):
         capture = self.loop("rollouts", "--steps", "9")
         self.assertEqual((capture.report["counted"]["period"], capture.warnings), (4, []))
         # The scale belongs to no module that is called, and a gradient penalty is no activation checkpointing.
-        self.assertEqual((capture.report["parameters"], capture.report["plan"]), (64 * 64 + 64 + 64, "dp 1"))
+        self.assertEqual((capture.report["parameters"], capture.report["plan_text"]), (64 * 64 + 64 + 64, "dp 1"))
         self.assertIn('"double_backward": true', capture.text)
 
     def test_common_idioms_work_and_report_only_what_is_ignored(self) -> None:

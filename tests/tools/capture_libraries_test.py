@@ -67,13 +67,13 @@ class Launchers(InAFolder):
         (self.folder / "prepare.py").write_text("print('tokens')")
         (self.folder / "run.sh").write_text(SHELL_SCRIPT)
         capture = self.capture("run.sh", 0)
-        self.assertEqual((capture.report["plan"], capture.sent("all_reduce")), ("dp 16", 4 * PARAMETERS))
+        self.assertEqual((capture.report["plan_text"], capture.sent("all_reduce")), ("dp 16", 4 * PARAMETERS))
         self.assertIn("\ntokens\n", capture.done.stderr)
         self.assertNotIn("uploaded", capture.done.stderr)
 
     def test_gpus_replaces_the_count_of_a_launcher(self) -> None:
         capture = self.capture(f"accelerate launch --multi_gpu --num_processes 4 {GPT}", 32)
-        self.assertEqual(capture.report["plan"], "dp 32")
+        self.assertEqual(capture.report["plan_text"], "dp 32")
         self.assertIn("would start 4 ranks, and --gpus makes them 32", capture.done.stderr)
 
     def test_the_module_of_accelerate_uses_every_visible_gpu(self) -> None:
@@ -92,7 +92,7 @@ class Launchers(InAFolder):
 
     def test_a_script_starts_its_own_processes(self) -> None:
         (self.folder / "forking.py").write_text(FORKING_SCRIPT)
-        self.assertEqual(self.capture(GPT.replace("train", "forking"), 0).report["plan"], "dp 2")
+        self.assertEqual(self.capture(GPT.replace("train", "forking"), 0).report["plan_text"], "dp 2")
 
     def test_spawn_without_join_returns_a_context(self) -> None:
         (self.folder / "joining.py").write_text(

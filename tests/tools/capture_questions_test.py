@@ -78,14 +78,14 @@ class Questions(InAFolder):
         self.assertFalse(any(row.get("estimated") for row in exhaustive["plans"]))
         real = {row["label"]: row for row in exhaustive["plans"]}
         for row in estimates:
-            self.assertAlmostEqual(row["step_time_s"] / real[row["label"]]["step_time_s"], 1, delta=0.01)
+            self.assertAlmostEqual(row["simulated"]["step_time_s"] / real[row["label"]]["simulated"]["step_time_s"], 1, delta=0.01)
 
         row = estimates[-1]
         saved, captures = self.search(f"{question} --row {row['row']} -o row.json")
         self.assertEqual([line.partition(":")[0] for line in captures], [f"capture for row {row['row']}"])
         row, = (each for each in saved["plans"] if each["label"] == row["label"])
         self.assertEqual((row["captured_gpus"], row["estimated"]), (row["num_gpus"], False))
-        self.assertEqual(self.json("predict row.json")["step_time_s"], row["step_time_s"])
+        self.assertEqual(self.json("predict row.json")["simulated"]["step_time_s"], row["simulated"]["step_time_s"])
 
     def test_an_estimate_does_not_shard_the_weights_of_zero_1(self) -> None:
         (self.folder / "zero.py").write_text(ZERO)
@@ -155,7 +155,7 @@ class Questions(InAFolder):
         (self.folder / "profiled.py").write_text(PROFILED)
         subprocess.run([PYTHON, "profiled.py", *TINY.split()], cwd=self.folder, check=True, capture_output=True)
         diagnosis = self.json("diagnose trace.json --scenario run.json")
-        self.assertEqual(diagnosis["predicted"]["step_time_s"], step["step_time_s"])
+        self.assertEqual(diagnosis["predicted"]["step_time_s"], step["simulated"]["step_time_s"])
         gemm = next(part for part in diagnosis["differences"] if part["name"] == "compute: gemm")
         self.assertGreater(min(gemm["measured_s"], gemm["predicted_s"]), 0)
 

@@ -37,7 +37,7 @@ class Exactness(InAFolder):
 class Parallelism(InAFolder):
     def test_fsdp2_on_many_gpus(self) -> None:
         capture = self.capture("train.py --parallel fsdp", 1024)
-        self.assertEqual(capture.report["plan"], "dp 1024, sharded")
+        self.assertEqual(capture.report["plan_text"], "dp 1024, sharded")
         self.assertEqual(capture.sent("reduce_scatter"), 4 * capture.report["parameters"])
         self.keep(capture, "fsdp")
 
@@ -48,8 +48,8 @@ class Parallelism(InAFolder):
             with self.subTest(name):
                 capture = self.capture(f"parallel.py {name}")
                 report = capture.report
-                self.assertEqual(report["plan"], plan)
-                self.assertAlmostEqual(report["tokens_per_s"] * report["step_time_s"], replicas * 4 * 512, 3)
+                self.assertEqual(report["plan_text"], plan)
+                self.assertAlmostEqual(report["simulated"]["tokens_per_s"] * report["simulated"]["step_time_s"], replicas * 4 * 512, 3)
                 self.assertEqual(len(capture.warnings), name == "ep", capture.warnings)
                 self.assertEqual(capture.sent("all_to_all") > 0, name in ("ep", "cp"))
                 if name == "fp8":
@@ -81,7 +81,7 @@ class Pitfalls(InAFolder):
 
     def test_a_model_that_moves_after_ddp_still_reduces(self) -> None:
         capture = self.capture("pitfalls.py spawn --hf-token=abc --password xyz", 0)
-        self.assertEqual(capture.report["plan"], "dp 4")
+        self.assertEqual(capture.report["plan_text"], "dp 4")
         self.assertEqual(capture.sent("all_reduce"), 4 * capture.report["parameters"])
         self.assertEqual(capture.report["capture"]["command"],
                          "pitfalls.py <hidden> --hf-token=<hidden> --password <hidden>")

@@ -28,8 +28,8 @@ class Witnesses(InAFolder):
 
     def assert_batch(self, capture: Capture, plan: str, samples: int, tokens: int) -> None:
         report = capture.report
-        self.assertEqual((report["plan"], report["global_batch_size"], capture.warnings), (plan, samples, []))
-        self.assertAlmostEqual(report["tokens_per_s"] * report["step_time_s"], tokens, 3)
+        self.assertEqual((report["plan_text"], report["global_batch_size"], capture.warnings), (plan, samples, []))
+        self.assertAlmostEqual(report["simulated"]["tokens_per_s"] * report["simulated"]["step_time_s"], tokens, 3)
 
     def priced_units(self, *options: str) -> list[str]:
         """Returns the units in which the last capture prices a run. A refusal must name the setting for its unit."""
@@ -93,7 +93,7 @@ class Plans(Witnesses):
     def test_dtensors_all_to_all_is_a_collective(self) -> None:
         capture = self.loop("resharded")
         # Each pass exchanges 4 x 64 x 32 elements in fp32.
-        self.assertEqual((capture.report["plan"], capture.sent("all_to_all")), ("tp 2, dp 2", 2 * 4 * 64 * 32 * 4))
+        self.assertEqual((capture.report["plan_text"], capture.sent("all_to_all")), ("tp 2, dp 2", 2 * 4 * 64 * 32 * 4))
 
     def test_ranks_that_are_no_replicas_make_the_plan_uncertain(self) -> None:
         for name, cause in (("unused_dimension", self.line_of("witnesses.py", "mesh") + ': .*"tp" of size 2'),

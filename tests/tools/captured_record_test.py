@@ -41,7 +41,7 @@ class Records(unittest.TestCase):
         for name in ("ddp", "fsdp", "pp"):
             step = self.json(f"predict in/{name}.json")
             parts = step["compute"] + step["idle"]
-            self.assertAlmostEqual(sum(part["time_s"] for part in parts) / step["step_time_s"], 1)
+            self.assertAlmostEqual(sum(part["time_s"] for part in parts) / step["simulated"]["step_time_s"], 1)
             self.assertTrue(0 < step["evidence"]["bytes_only_share"] < 1)
             self.assertEqual(self.json(f"memory in/{name}.json")["stages"], step["stages"])
             self.assertEqual(self.json(f"explain in/{name}.json")["expected_step_time_s"], step["expected_step_time_s"])
@@ -73,7 +73,7 @@ class Records(unittest.TestCase):
 
     def test_folding_changes_nothing(self) -> None:
         for name in ("ddp", "pp"):
-            folded, plain = (self.json(f"predict in/{name}.json {flag}")["step_time_s"] for flag in ("", "--no-fold"))
+            folded, plain = (self.json(f"predict in/{name}.json {flag}")["simulated"]["step_time_s"] for flag in ("", "--no-fold"))
             self.assertAlmostEqual(folded / plain, 1, 6)
 
     def test_pages_traces_snapshots_and_python(self) -> None:
@@ -81,25 +81,25 @@ class Records(unittest.TestCase):
         self.assertIn("parallel.py pp", (self.folder / "page.html").read_text())
         events = json.loads((self.folder / "trace.json").read_text())["traceEvents"]
         self.assertTrue(any(event.get("name", "").startswith("aten.gelu") for event in events))
-        self.assertEqual(self.json("predict frozen.json")["step_time_s"], step["step_time_s"])
-        self.assertEqual(stepcast.predict(self.folder / "in/pp.json").step_time_s, step["step_time_s"])
+        self.assertEqual(self.json("predict frozen.json")["simulated"]["step_time_s"], step["simulated"]["step_time_s"])
+        self.assertEqual(stepcast.predict(self.folder / "in/pp.json").simulated.step_time_s, step["simulated"]["step_time_s"])
         self.text("check in/pp.json")
 
     def test_another_network_and_a_whole_run(self) -> None:
         step = self.json("predict in/fsdp.json --tokens 1T")
         slow = self.json("predict in/fsdp.json --set topology.node.nic_bandwidth=25Gb/s")
-        self.assertGreater(slow["step_time_s"], 1.5 * step["step_time_s"])
+        self.assertGreater(slow["simulated"]["step_time_s"], 1.5 * step["simulated"]["step_time_s"])
         self.assertEqual(step["run"]["steps"], -(-10**12 // (1024 * 8 * 2048)))
         self.assertEqual(self.json("predict in/ddp.json --samples 3200 --epochs 2")["run"]["steps"], 200)
-        self.assertLess(self.json("predict in/fsdp.json --topology dgx-h200")["step_time_s"], step["step_time_s"])
+        self.assertLess(self.json("predict in/fsdp.json --topology dgx-h200")["simulated"]["step_time_s"], step["simulated"]["step_time_s"])
 
     def test_a_measured_run_moves_and_narrows_the_interval(self) -> None:
         before = self.json("predict in/ddp.json")
         scenario = json.loads((self.folder / "in/ddp.json").read_text())
-        scenario["measured"] = {"step_time": f"{1.3 * before['step_time_s']} s"}
+        scenario["measured"] = {"step_time": f"{1.3 * before['simulated']['step_time_s']} s"}
         (self.folder / "in/run.json").write_text(json.dumps(scenario))
         after = self.json("predict in/ddp.json --measured in/run.json")
-        self.assertAlmostEqual(after["expected_step_time_s"] / before["step_time_s"], 1.3, delta=0.05)
+        self.assertAlmostEqual(after["expected_step_time_s"] / before["simulated"]["step_time_s"], 1.3, delta=0.05)
         self.assertLess(after["relative_sigma"], before["relative_sigma"] / 2)
 
     def test_other_replica_counts_keep_each_batch(self) -> None:
@@ -113,7 +113,7 @@ class Records(unittest.TestCase):
         found = self.json("search in/ddp.json --tokens 1T --deadline 3d --today 2026-12-01 -o best.json")["plans"]
         best = found[0]
         self.assertEqual((best["meets_limits"], best["captured_gpus"]), (True, 8))
-        self.assertEqual(self.json("predict best.json")["step_time_s"], best["step_time_s"])
+        self.assertEqual(self.json("predict best.json")["simulated"]["step_time_s"], best["simulated"]["step_time_s"])
         counts = ",".join(str(8 * nodes) for nodes in (1, 2, 3, 4, 5, 6, 7, 8, 10, 12, 14, 16))
         grid = self.json(f"search in/ddp.json --tokens 1T --deadline 3d --gpus {counts} --topologies h100,h200")
         self.assertLessEqual(best["money_usd"], grid["plans"][0]["money_usd"])
@@ -148,7 +148,7 @@ class Records(unittest.TestCase):
         self.assertAlmostEqual(after["compute"][0]["time_s"], 27 * 0.01, delta=0.015)
         self.assertGreater(after["evidence"]["profiled_share"], 0.99)
         self.assertLess(after["relative_sigma"], min(before["relative_sigma"], 0.14))
-        flops = [step["model_flops_per_gpu_per_s"] * step["step_time_s"] for step in (before, after)]
+        flops = [step["simulated"]["model_flops_per_gpu_per_s"] * step["simulated"]["step_time_s"] for step in (before, after)]
         self.assertAlmostEqual(flops[0] / flops[1], 1)
         other = self.json("predict in/fsdp.json --set device_profile=timed.json")
         self.assertIn("none of this one", other["warnings"][0])

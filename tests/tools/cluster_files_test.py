@@ -89,7 +89,7 @@ class UnusualClusters(ClusterFile):
         self.describe("two", node_groups=groups, data_centers=sites, wan=[{"a": "a", "b": "b", "bandwidth": "1 Tb/s"}])
         for file in ("one.json", "two.json"):
             predict = ("predict", "--model", "llama3.2-1b", "--topology", file, "--gpus", "16", "--tp", "1", "--json")
-            times = {json.loads(self.run_command(*predict, *flags).stdout)["step_time_s"]
+            times = {json.loads(self.run_command(*predict, *flags).stdout)["simulated"]["step_time_s"]
                      for flags in ((), ("--set", "placement.nodes=[1,0]"), ("--slow", "nic 0 = 1"))}
             self.assertEqual(len(times), 1, times)
 

@@ -137,7 +137,7 @@ class Designs(Commands):
     def test_a_failed_link_costs_what_predict_says(self) -> None:
         row = rows_of(self.design(job({**cluster(switch(8)), "node": ONE_NIC}, 256)))[0]
         self.write("saved.json", row["topology"])
-        healthy, failed = (self.predict("job.json", row["jobs"][0]["settings"], flags)["step_time_s"]
+        healthy, failed = (self.predict("job.json", row["jobs"][0]["settings"], flags)["simulated"]["step_time_s"]
                            for flags in ("", "--slow 'uplink 0 = failed'"))
         self.assertGreater(failed, healthy)
         self.assertAlmostEqual(row["failed_uplink_slowdown"], failed / healthy, delta=1e-6)

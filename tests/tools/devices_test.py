@@ -49,7 +49,7 @@ class Fp32(Predicting):
         assumed = self.predicted(f"{job} --topology h200 --set device_profile={file}")
         measured = self.predicted(f"{job} --topology h100")
         self.assertEqual(assumed["grade"], "assumed")
-        self.assertAlmostEqual(assumed["step_time_s"] / measured["step_time_s"], 1, delta=0.15)
+        self.assertAlmostEqual(assumed["simulated"]["step_time_s"] / measured["simulated"]["step_time_s"], 1, delta=0.15)
 
     def test_a_v100_has_no_tf32(self) -> None:
         self.assertIn("use fp16 or fp32", run(f"predict {self.JOBS[0]} --topology v100 --precision tf32").stderr)
@@ -60,11 +60,11 @@ class SmallMachines(Predicting):
         for name, gpus in (("a10", 8), ("dgx-spark", 1)):
             one, two = (self.predicted(f"--model gpt2-small --topology {name} --gpus {nodes * gpus} --stack pytorch "
                                        "--mbs 1") for nodes in (1, 2))
-            self.assertGreater(two["step_time_s"], one["step_time_s"])
+            self.assertGreater(two["simulated"]["step_time_s"], one["simulated"]["step_time_s"])
 
     def test_an_a10g_has_slower_tensor_cores_than_an_a10(self) -> None:
         a10, a10g = (self.predicted(f"--model qwen2.5-1.5b --topology {name} --lora") for name in ("a10-1", "a10g-1"))
-        self.assertGreater(a10g["step_time_s"], a10["step_time_s"])
+        self.assertGreater(a10g["simulated"]["step_time_s"], a10["simulated"]["step_time_s"])
 
 
 class Sharding(Predicting):

@@ -64,7 +64,7 @@ def answer(command: str, content: Json, *arguments: str) -> Any:
 def step(topology: Json, plan: Json, *arguments: str, gpus: int = 2 * NODES, **fields: Any) -> float:
     job = {"model": MOE, "topology": topology, "num_gpus": gpus, "stack": "megatron-core", "plan": plan,
            "training": {"global_batch_size": 2 * gpus, "seq_len": 4096}, **fields}
-    return float(answer("predict", job, "--ignore-memory", *arguments)["step_time_s"])
+    return float(answer("predict", job, "--ignore-memory", *arguments)["simulated"]["step_time_s"])
 
 
 def busbw(topology: Json, op: str, gpus: int, *arguments: str) -> float:

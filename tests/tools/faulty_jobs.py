@@ -74,12 +74,12 @@ class FaultyJob:
         # The sigmas of the parts are those of sim/evidence/data/scales.json. An overall error brings the
         # total to the prediction's sigma, and has the longer upper tail of its interval.
         sigmas = {"gemm": 0.06, "attention": 0.11, "other": 0.18, "communication": 0.27, "cpu": 0.22}
-        of_parts = sum((sigmas[name] * time / healthy["step_time_s"]) ** 2
+        of_parts = sum((sigmas[name] * time / healthy["simulated"]["step_time_s"]) ** 2
                        for name, time in self.simulated_parts(healthy).items())
         score = draws.gauss(0, 1)
         score += 0.9 * max(score - 0.674, 0)
         overall = math.exp(score * math.sqrt(max(healthy["relative_sigma"] ** 2 - of_parts, 0)))
-        overall *= healthy["expected_step_time_s"] / healthy["step_time_s"]
+        overall *= healthy["expected_step_time_s"] / healthy["simulated"]["step_time_s"]
         self.errors = {name: overall * self.noise(sigma) for name, sigma in sigmas.items()}
         self.link_error = self.errors["communication"] / overall
         self.memory_error = self.noise(0.08)
@@ -134,7 +134,7 @@ class FaultyJob:
         if code == "samples_per_step":
             return f"{name}={self.faulty['global_batch_size']}"
         if code == "tokens_per_step":
-            return f"{name}={self.faulty['tokens_per_s'] * self.faulty['step_time_s']:.0f}"
+            return f"{name}={self.faulty['simulated']['tokens_per_s'] * self.faulty['simulated']['step_time_s']:.0f}"
         if code == "synthetic_data":
             return f"{name}={self.busy * self.noise(0.02):.6f}s"
         return f"{name}={self.step_on({'one_node': 8, 'one_gpu': 1}[code]):.6f}s"
@@ -184,8 +184,8 @@ class FaultyJob:
         size = transfer * self.busbw(self.gpus) * self.gpus / (2 * self.gpus - 2) if self.gpus > 1 else 0
         end = last_arrival + transfer
         report = self.faulty
-        flops = report["model_flops_per_gpu_per_s"] * report["step_time_s"] * self.noise(0.07)
-        flops *= report["hardware_flops_utilization"] / report["model_flops_utilization"]
+        flops = report["simulated"]["model_flops_per_gpu_per_s"] * report["simulated"]["step_time_s"] * self.noise(0.07)
+        flops *= report["simulated"]["hardware_flops_utilization"] / report["simulated"]["model_flops_utilization"]
         side = round((flops * parts["gemm"] / (parts["gemm"] + 0.6 * parts["attention"]) / 2) ** (1 / 3))
         dtype = {"fp32": "float", "tf32": "float", "fp8": "c10::Float8_e4m3fn"}.get(report["precision"], "c10::Half")
         shapes = {"Input Dims": [[side, side]] * 2, "Input type": [dtype] * 2}

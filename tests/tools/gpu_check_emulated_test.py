@@ -72,7 +72,7 @@ class GpuCheckOnEmulatedGpus(unittest.TestCase):
             # Other tests may take the cores, which the comparison then reports instead of an error.
             if json.loads((results / f"{part}.json").read_text())["comparison"]["measurable"]:
                 self.assertIn(rows[f"{figure}: {part}"]["verdict"], ("pass", "miss"), report)
-        self.assertGreater(json.loads((results / "predict-125m.json").read_text())["step_time_s"], 0)
+        self.assertGreater(json.loads((results / "predict-125m.json").read_text())["simulated"]["step_time_s"], 0)
         for text in ('exchange: "nccl"', "topology a10g-4 with device A10G", 'machine: "NVIDIA A10G"'):
             self.assertIn(text, report)
         self.assertNotIn(str(root), report)

@@ -37,7 +37,7 @@ def documents():
         "profile-2": profile(),
         "for-175b": profile(),
         "for-125m": profile(),
-        "predict-125m": {"step_time_s": 0.0294},
+        "predict-125m": {"simulated": {"step_time_s": 0.0294}},
         "live-gpu-125m-dp2": live(0.07),
         "agreement": {"classes": [{"name": "attention", "median_abs": 0.04}, {"name": "all", "median_abs": 0.012}]},
         "live-gpu-125m": live(),

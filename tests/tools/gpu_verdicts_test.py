@@ -104,7 +104,7 @@ class GpuVerdicts(unittest.TestCase):
 
     def test_the_prediction_from_a_profile_is_compared_with_the_measured_step(self):
         self.expect(FROM_PROFILE, "pass", "+5.0 % of 28.0 ms")
-        self.expect(FROM_PROFILE, "miss", "-12.5 %", {"predict-125m": {"step_time_s": 0.0245}})
+        self.expect(FROM_PROFILE, "miss", "-12.5 %", {"predict-125m": {"simulated": {"step_time_s": 0.0245}}})
         self.expect("profile --for live-gpu-125m", "miss", "1 missing",
                     self.changed_row("for-125m", lambda d: d.update(refused=[{"kernel": "adam", "reason": "x"}])))
 

@@ -96,7 +96,7 @@ class Host(unittest.TestCase):
         older = self.import_script("torchrun --nproc_per_node 8", zero, flags="--versions deepspeed==0.19.4")
         self.assertGreater(one["stages"][0]["host_memory_parts"]["pinned_rounding_bytes"], 0)
         self.assertEqual(older["stages"][0]["host_memory_parts"]["pinned_rounding_bytes"], 0)
-        self.assertGreater(older["step_time_s"], one["step_time_s"])
+        self.assertGreater(older["simulated"]["step_time_s"], one["simulated"]["step_time_s"])
 
     def test_without_contiguous_gradients_there_is_no_bucket(self) -> None:
         # The default bucket has 5e8 elements of 2 bytes, and the adapters are far smaller.
@@ -111,7 +111,7 @@ class Host(unittest.TestCase):
         unpaged = "--set training.paged_optimizer=false"
         self.stepcast("import auto run.yaml --topology h100 --gpus 1 -o run.json")
         self.assertNotIn("host_memory_bytes", self.predict()["stages"][0])
-        self.assertEqual(self.predict()["step_time_s"], self.predict(flags=unpaged)["step_time_s"])
+        self.assertEqual(self.predict()["simulated"]["step_time_s"], self.predict(flags=unpaged)["simulated"]["step_time_s"])
         self.stepcast("import auto run.yaml --topology a6000 --gpus 1 -o run.json")
         paged, plain = self.predict(), self.predict(flags=unpaged)
         self.assertEqual(plain["fit"], "does not fit")
@@ -119,7 +119,7 @@ class Host(unittest.TestCase):
         state = paged["stages"][0]["host_memory_parts"]["paged_bytes"]
         self.assertAlmostEqual(state, plain["stages"][0]["at_peak"]["optimizer_state_bytes"], delta=4096)
         # All of it goes in and out at 82 % of a link of 7.9 GB/s.
-        paging = paged["step_time_s"] - plain["step_time_s"]
+        paging = paged["simulated"]["step_time_s"] - plain["simulated"]["step_time_s"]
         self.assertAlmostEqual(paging / (2 * state / (0.82 * 7.9e9)), 1, delta=0.02)
 
     def test_a_record_has_host_memory_and_the_cpu_optimizer(self) -> None:
@@ -135,7 +135,7 @@ class Host(unittest.TestCase):
         write({"host_blocks": [{"kind": "pinned", "bytes": 3 * GIB, "count": 2}], "cpu_optimizer_bytes": 11 * 10 ** 9})
         after = self.predict()
         self.assertEqual(without_process(after), 8 * GIB)
-        self.assertAlmostEqual(after["step_time_s"] - before["step_time_s"], 1, delta=0.05)
+        self.assertAlmostEqual(after["simulated"]["step_time_s"] - before["simulated"]["step_time_s"], 1, delta=0.05)
         write({"host_blocks": [{"kind": "shared", "bytes": 1, "count": 1}]})
         self.assertIn("kind", self.stepcast("predict run.json", 3).stderr)
 

@@ -169,7 +169,7 @@ class Lora(unittest.TestCase):
     def test_a_token_costs_four_flops_for_each_frozen_weight(self) -> None:
         report = self.predict("llama3-8b", {"adapters": ALL_LINEAR})
         matrices, attention = 7_504_658_432, 32 * 4 * 4096 * 4096
-        self.assertAlmostEqual(report["model_flops_per_gpu_per_s"] / report["tokens_per_s"]
+        self.assertAlmostEqual(report["simulated"]["model_flops_per_gpu_per_s"] / report["simulated"]["tokens_per_s"]
                                / (4 * matrices + 6 * 41_943_040 + 3 * attention), 1, places=6)
 
     def test_qlora_of_llama_3_8b_fits_one_rtx_4090(self) -> None:
@@ -204,7 +204,7 @@ class Lora(unittest.TestCase):
             plan = {"dp": 2, "zero_stage": zero_stage, "micro_batch_size": 4, "recompute": "full"}
             fp32, bf16 = (
                 self.predict("mistral-7b", {"global_batch_size": 8, "adapters": {**ALL_LINEAR, "dtype": dtype}},
-                             plan, stack={"like": "transformers", "sharding": sharding})["step_time_s"]
+                             plan, stack={"like": "transformers", "sharding": sharding})["simulated"]["step_time_s"]
                 for dtype in ("fp32", "bf16"))
             return fp32 - bf16
         ddp = cost_of_fp32(0, "fsdp2")
@@ -223,7 +223,7 @@ class Lora(unittest.TestCase):
     def test_weight_gradients_of_a_split_backward_pass_wait_for_its_last_all_reduce(self) -> None:
         plan = {"tp": 2, "pp": 2, "schedule": "zb_h1"}
         training = {"global_batch_size": 4, "seq_len": 32, "adapters": ALL_LINEAR}
-        self.assertGreater(self.predict("tiny-llama", training, plan, stack="megatron-core")["step_time_s"], 0)
+        self.assertGreater(self.predict("tiny-llama", training, plan, stack="megatron-core")["simulated"]["step_time_s"], 0)
 
     def test_errors_name_the_field_and_the_fix(self) -> None:
         cases: list[tuple[Json, int, str]] = [

@@ -100,7 +100,7 @@ class Case(unittest.TestCase):
 
     def simulated(self, scenario: Any) -> float:
         self.write("simulated.json", scenario)
-        return float(self.answer("predict simulated.json")["step_time_s"])
+        return float(self.answer("predict simulated.json")["simulated"]["step_time_s"])
 
     def write_timed(self, name: str, seconds: float, scenario: Any = None) -> None:
         self.write(name, {**(scenario or RUN), "measured": {"step_time": f"{seconds:.5f} s"}})

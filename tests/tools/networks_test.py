@@ -102,8 +102,8 @@ class Networks(unittest.TestCase):
         self.write("graph.json", job_on_graph(8, "100 Gb/s"))
         for draws in (1, 4, 21):
             answer = self.answer("predict", "graph.json", "--jitter", "kernels=0.001%", "--draws", str(draws))
-            self.assertAlmostEqual(answer["jitter"]["p50_s"] / answer["step_time_s"], 1, 3)
-        self.assertGreater(answer["jitter"]["p99_s"], 1.1 * answer["step_time_s"])
+            self.assertAlmostEqual(answer["jitter"]["p50_s"] / answer["simulated"]["step_time_s"], 1, 3)
+        self.assertGreater(answer["jitter"]["p99_s"], 1.1 * answer["simulated"]["step_time_s"])
 
     def test_seeds_matter_only_where_a_link_of_a_graph_can_be_the_bottleneck(self) -> None:
         # A node's eight NICs send 3.2 Tb/s.
@@ -150,7 +150,7 @@ class Networks(unittest.TestCase):
     def test_a_slow_run_names_the_network_that_would_explain_it(self) -> None:
         job = {**JOB, "plan": {"zero_stage": 3}}
         self.write("job.json", job)
-        slow = self.answer("predict", "job.json", "--set", "topology.node.nics=1")["step_time_s"]
+        slow = self.answer("predict", "job.json", "--set", "topology.node.nics=1")["simulated"]["step_time_s"]
         self.write("run.json", {**job, "measured": {"step_time": f"{slow} s"}})
         causes = self.answer("predict", "job.json", "--measured", "run.json")["verdicts"][0]["causes"]
         # One of eight NICs is left.
@@ -176,9 +176,9 @@ class Networks(unittest.TestCase):
         question = ["predict", "job.json", "--set", "network_profile=./net.json"]
         calibrated = self.answer(*question)
         self.assertIn("times slower", " ".join(calibrated["network_notes"]))
-        self.write("run.json", {**job, "measured": {"step_time": f"{calibrated['step_time_s']} s"}})
+        self.write("run.json", {**job, "measured": {"step_time": f"{calibrated['simulated']['step_time_s']} s"}})
         self.assertAlmostEqual(self.answer(*question, "--measured", "run.json")["expected_step_time_s"] /
-                               calibrated["step_time_s"], 1, delta=0.02)
+                               calibrated["simulated"]["step_time_s"], 1, delta=0.02)
 
     def test_the_note_of_any_profile_is_shown(self) -> None:
         shipped = pathlib.Path(__file__).resolve().parents[2] / "topologies/networks/nccl-ib.json"
@@ -199,16 +199,16 @@ class Networks(unittest.TestCase):
 
     def test_slow_abbreviates_a_fault_of_the_file(self) -> None:
         thin = [*PODS, "--set", "topology.fabric.uplinks=2", "--set", "topology.fabric.oversubscription=4"]
-        healthy = self.answer("predict", "job.json", *thin)["step_time_s"]
+        healthy = self.answer("predict", "job.json", *thin)["simulated"]["step_time_s"]
         for part, fault in [("leaf 2 = 4", {"leaf": 2, "speed": 0.25}),
                             ("uplink 2 = failed", {"leaf": 2, "uplinks": 1}),
                             ("spine 1 = 2", {"spine": 1, "speed": 0.5}),
                             ("nic 5.3 = failed", {"node": 5, "nic": 3})]:
             slow = self.answer("predict", "job.json", *thin, "--slow", part)
             stated = self.answer("predict", "job.json", *thin, "--set", f"topology.fabric.faults={json.dumps([fault])}")
-            self.assertEqual(slow["step_time_s"], stated["step_time_s"], part)
+            self.assertEqual(slow["simulated"]["step_time_s"], stated["simulated"]["step_time_s"], part)
             self.assertEqual(slow["slow_parts"]["parts"], [part])
-            self.assertGreater(slow["step_time_s"], 1.01 * healthy, part)
+            self.assertGreater(slow["simulated"]["step_time_s"], 1.01 * healthy, part)
         error = self.run_command("predict", "job.json", "--slow", "leaf 2 = failed", code=3)
         self.assertIn("disconnects leaf 2", error)
 
@@ -232,7 +232,7 @@ class Networks(unittest.TestCase):
         self.assertEqual(chosen["network_price_usd"], 17 * 38000 + 96 * (116 + 879))
         # The NICs change, but the price of the servers does not.
         self.assertEqual({row["server_price_usd"] for row in candidates}, {8 * 250000})
-        self.assertAlmostEqual(self.answer("predict", "best.json")["step_time_s"], chosen["step_time_s"])
+        self.assertAlmostEqual(self.answer("predict", "best.json")["simulated"]["step_time_s"], chosen["simulated"]["step_time_s"])
         self.assertEqual((self.folder / "page.html").read_text().count("<circle"), 4)
 
     def test_infiniband_does_not_keep_a_named_ethernet_switch(self) -> None:
@@ -283,7 +283,7 @@ class Networks(unittest.TestCase):
     def test_a_larger_nvlink_domain_keeps_traffic_off_slow_nics(self) -> None:
         rows = self.answer("tune", "job.json", "--set", "topology.node.nic_bandwidth=25 Gb/s",
                            "--vary", "nvlink_domain=8,64")["networks"]["candidates"]
-        self.assertLess(rows[1]["step_time_s"], rows[0]["step_time_s"] / 2)
+        self.assertLess(rows[1]["simulated"]["step_time_s"], rows[0]["simulated"]["step_time_s"] / 2)
         self.assertEqual(rows[1]["switches"], 0)
 
     def test_search_varies_only_the_network(self) -> None:
@@ -305,7 +305,7 @@ class Networks(unittest.TestCase):
                                 "training": {"global_batch_size": 64, "seq_len": 16384}})
 
         def step(*changes: str) -> float:
-            return float(self.answer("predict", "job.json", *(f"--set={change}" for change in changes))["step_time_s"])
+            return float(self.answer("predict", "job.json", *(f"--set={change}" for change in changes))["simulated"]["step_time_s"])
 
         self.assertEqual(step(), step("stack.p2p_overlap=true"))
         self.assertLess(step(), step("stack.p2p_overlap=false"))

@@ -77,7 +77,7 @@ class Spellings(Commands):
         (self.folder / "offers.csv").write_text(
             "name,topology,price_per_gpu_hour,valid_on,term,source\na,H100,2,2026-06-01,on_demand,a quote\n")
         plans = self.document(f"search {JOB} --gpus 1 --tokens 1B --offers offers.csv --topologies b200")["plans"]
-        self.assertEqual(len({plan["step_time_s"] for plan in plans}), 2)
+        self.assertEqual(len({plan["simulated"]["step_time_s"] for plan in plans}), 2)
 
     def test_options_may_be_written_like_keywords(self) -> None:
         plain = self.document(f"predict {JOB} --gpus 4 --seq-len 512 --precision fp8")
@@ -126,9 +126,9 @@ class Spellings(Commands):
 
     def test_the_count_in_a_name_means_the_same_beside_set(self) -> None:
         self.write_scenario()
-        wanted = self.document("predict s.json --topology 2xh100 --gpus 4")["step_time_s"]
+        wanted = self.document("predict s.json --topology 2xh100 --gpus 4")["simulated"]["step_time_s"]
         for flags in ("--topology 2xh100 --set num_gpus=4", "--set topology=2xh100 --nodes 2"):
-            self.assertEqual(self.document(f"predict s.json {flags}")["step_time_s"], wanted)
+            self.assertEqual(self.document(f"predict s.json {flags}")["simulated"]["step_time_s"], wanted)
 
     def test_every_command_reads_a_model_size_in_set(self) -> None:
         self.write_scenario()
@@ -182,8 +182,8 @@ class OneWayToAsk(Commands):
         self.assertEqual(self.document(f"probe {job} --probe-gpus 2 -o a"), self.document("probe s.json --gpus 2 -o b"))
         self.stepcast("export chakra s.json -o step")
         (self.folder / "slow.json").write_text('{"like": "dgx-h100", "node": {"nic_bandwidth": "10 Gb/s"}}')
-        self.assertEqual(self.document("replay step --topology h100 --nodes 2 --nic-bandwidth 10G")["step_time_s"],
-                         self.document("replay step --topology slow.json")["step_time_s"])
+        self.assertEqual(self.document("replay step --topology h100 --nodes 2 --nic-bandwidth 10G")["simulated"]["step_time_s"],
+                         self.document("replay step --topology slow.json")["simulated"]["step_time_s"])
 
     def test_more_cards_than_a_server_has_repeat_it(self) -> None:
         self.assertEqual(self.document("topology l40s --gpus 16"), self.document("topology l40s --nodes 2"))

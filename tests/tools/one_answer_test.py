@@ -49,12 +49,12 @@ class Question:
         self.write("run.json", run)
         plain = json.loads(self.run("predict", "run.json", "--json"))
         run["measured"] = {
-            "step_time": f"{plain['step_time_s'] * [1.35, 0.8, 1.6][seed]:.4f} s",
+            "step_time": f"{plain['simulated']['step_time_s'] * [1.35, 0.8, 1.6][seed]:.4f} s",
             "peak_memory": f"{int(plain['peak_memory_bytes'] * draw.uniform(0.8, 0.9))} B", "memory_kind": "allocated",
         }
         self.write("run.json", run)
         if seed == 2:  # This loader is slower than the simulated step, and faster than the expected one.
-            self.job["data_loader"] = {"samples_per_s_per_node": 8 / (1.2 * plain["step_time_s"])}
+            self.job["data_loader"] = {"samples_per_s_per_node": 8 / (1.2 * plain["simulated"]["step_time_s"])}
         self.write("job.json", self.job)
         self.step = self.json("predict", "job.json")
         self.expected = self.step["expected_step_time_s"]
@@ -95,7 +95,7 @@ class OneAnswer(unittest.TestCase):
 
     def test_the_runs_move_the_answer(self) -> None:
         for q in self.questions:
-            self.assertGreater(abs(q.expected / q.step["step_time_s"] - 1), 0.05)
+            self.assertGreater(abs(q.expected / q.step["simulated"]["step_time_s"] - 1), 0.05)
 
     def test_text_page_and_python(self) -> None:
         for q in self.questions:

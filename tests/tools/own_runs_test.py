@@ -68,7 +68,7 @@ class OwnTimes(Case):
         # Timed collectives also retire the published runs' network error, which only a run of the job outweighs.
         questions.remove(f"job.json {NETWORK}")
         self.assert_near(questions, "job.json")
-        timed, shipped = (self.answer(f"predict job.json {profile}")["step_time_s"] for profile in (NETWORK, ""))
+        timed, shipped = (self.answer(f"predict job.json {profile}")["simulated"]["step_time_s"] for profile in (NETWORK, ""))
         self.assertAlmostEqual(timed / shipped, 1, delta=0.02)
 
     def test_a_comparison_of_clusters_keeps_the_seconds_of_a_profiled_run(self) -> None:
@@ -180,7 +180,7 @@ class OwnTimes(Case):
     def test_a_log_is_simulated_with_the_profile(self) -> None:
         self.write_gpu(0.6)
         self.write("logged.json", RUN)
-        self.write("train.log", titan_log(self.answer("predict logged.json " + DEVICE)["step_time_s"]))
+        self.write("train.log", titan_log(self.answer("predict logged.json " + DEVICE)["simulated"]["step_time_s"]))
         run, = self.learned("logged.json+train.log", "job.json " + DEVICE)["measured_runs"]
         self.assertAlmostEqual(run["time_ratio"], 1, delta=0.02)
         shipped, slow = (self.learned("train.log", "job.json " + gpu)["measured_runs"][0] for gpu in ("", DEVICE))

@@ -88,7 +88,7 @@ class Physics(unittest.TestCase):
 
     def test_a_thinner_spine_of_a_small_pod_is_slower(self) -> None:
         fabric = {"kind": "fat_tree", "nodes_per_leaf": 4, "leaves_per_pod": 2, "routing": "hashed"}
-        times = [predicted(job_on({**fabric, "oversubscription": ratio}, {"zero_stage": 3}))["step_time_s"]
+        times = [predicted(job_on({**fabric, "oversubscription": ratio}, {"zero_stage": 3}))["simulated"]["step_time_s"]
                  for ratio in (1, 2, 4)]
         self.assertEqual(times, sorted(times))
         self.assertGreater(times[2], times[0])

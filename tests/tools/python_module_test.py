@@ -45,8 +45,8 @@ class Answers(unittest.TestCase):
 
     def test_print_as_summaries(self) -> None:
         step = stepcast.predict("live-tiny-dp2")
-        self.assertRegex(str(step), rf"MFU {100 * step.causal_model_flops_utilization:.0f} %\n")
-        self.assertEqual(step.mfu, step.causal_model_flops_utilization)
+        self.assertRegex(str(step), rf"MFU {100 * step.simulated.causal_model_flops_utilization:.0f} %\n")
+        self.assertEqual(step.mfu, step.simulated.causal_model_flops_utilization)
         self.assertIn("step_time_s", dir(step))
         self.assertTrue(str(stepcast.search("live-tiny-dp2")).startswith("step time"))
         self.assertIn("bound by", str(stepcast.explain("live-tiny-dp2")))
@@ -127,39 +127,39 @@ class Answers(unittest.TestCase):
 
 class Scenarios(unittest.TestCase):
     def test_name_file_and_dict_are_the_same(self):
-        by_name = stepcast.predict("live-tiny-dp2").step_time_s
-        self.assertEqual(by_name, stepcast.predict(SCENARIO).step_time_s)
-        self.assertEqual(by_name, stepcast.predict(json.loads(SCENARIO.read_text())).step_time_s)
+        by_name = stepcast.predict("live-tiny-dp2").simulated.step_time_s
+        self.assertEqual(by_name, stepcast.predict(SCENARIO).simulated.step_time_s)
+        self.assertEqual(by_name, stepcast.predict(json.loads(SCENARIO.read_text())).simulated.step_time_s)
 
     def test_changes_are_merged(self):
         changed = stepcast.predict("live-tiny-dp2", plan={"micro_batch_size": 1})
         self.assertEqual((changed.dp, changed.micro_batch_size), (2, 1))
         unnamed = stepcast.predict("live-tiny-dp2", name=None)
-        self.assertEqual(unnamed.step_time_s, stepcast.predict(SCENARIO).step_time_s)
+        self.assertEqual(unnamed.simulated.step_time_s, stepcast.predict(SCENARIO).simulated.step_time_s)
 
     def test_common_fields_need_no_object_and_dp_follows(self) -> None:
         changed = stepcast.predict("live-tiny-dp2", num_gpus=2, tp=2, seq_len=16)
         self.assertEqual((changed.tp, changed.dp), (2, 1))
         spelled_out = stepcast.predict("live-tiny-dp2", plan={"tp": 2, "dp": 1}, training={"seq_len": 16})
-        self.assertEqual(changed.step_time_s, spelled_out.step_time_s)
+        self.assertEqual(changed.simulated.step_time_s, spelled_out.simulated.step_time_s)
         keywords = stepcast.predict(**json.loads(SCENARIO.read_text()))
-        self.assertEqual(keywords.step_time_s, stepcast.predict(SCENARIO).step_time_s)
+        self.assertEqual(keywords.simulated.step_time_s, stepcast.predict(SCENARIO).simulated.step_time_s)
 
     def test_measured_takes_a_path_or_a_list(self) -> None:
         before = stepcast.predict("llama3-70b-256xh100")
         run = json.loads((ROOT / "scenarios" / "llama3-70b-256xh100.json").read_text())
         with tempfile.TemporaryDirectory() as folder:
             path = pathlib.Path(folder) / "run.json"
-            path.write_text(json.dumps({**run, "measured": {"step_time": f"{1.2 * before.step_time_s} s"}}))
+            path.write_text(json.dumps({**run, "measured": {"step_time": f"{1.2 * before.simulated.step_time_s} s"}}))
             after = stepcast.predict("llama3-70b-256xh100", measured=path)
             self.assertEqual(after, stepcast.predict("llama3-70b-256xh100", measured=[folder]))
-        self.assertAlmostEqual(after.expected_step_time_s / before.step_time_s, 1.2, delta=0.02)
+        self.assertAlmostEqual(after.expected_step_time_s / before.simulated.step_time_s, 1.2, delta=0.02)
 
     def test_fields_of_a_named_topology_are_changed(self) -> None:
         slow = stepcast.predict("live-tiny-dp2", topology={"node": {"intra_bandwidth": "1 MB/s"}})
-        self.assertGreater(slow.step_time_s, stepcast.predict(SCENARIO).step_time_s)
+        self.assertGreater(slow.simulated.step_time_s, stepcast.predict(SCENARIO).simulated.step_time_s)
         by_set = stepcast.predict("live-tiny-dp2", set=["topology.node.intra_bandwidth=1 MB/s"])
-        self.assertEqual(slow.step_time_s, by_set.step_time_s)
+        self.assertEqual(slow.simulated.step_time_s, by_set.simulated.step_time_s)
 
     def test_numpy_numbers_are_numbers(self) -> None:
         class Scalar:
@@ -177,14 +177,14 @@ class Scenarios(unittest.TestCase):
 
     def test_a_plan_that_was_found_replaces_the_old_one(self):
         best = stepcast.search("live-tiny-dp2").best
-        self.assertEqual(stepcast.predict("live-tiny-dp2", plan=best.plan).step_time_s, best.step_time_s)
+        self.assertEqual(stepcast.predict("live-tiny-dp2", plan=best.plan).simulated.step_time_s, best.simulated.step_time_s)
 
     def test_the_best_plan_of_each_size_replaces_the_old_one_too(self) -> None:
         # The scenario's shard_group must not survive.
         name, job = "llama3-8b-128xh100-hsdp", {"global_batch_size": 32}
         for row in stepcast.search(name, gpus=[8, 16], effort=0.05, **job).best_by_gpus:
             step = stepcast.predict(name, num_gpus=row.num_gpus, plan=row.plan, **job)
-            self.assertAlmostEqual(step.step_time_s / row.step_time_s, 1, places=5)
+            self.assertAlmostEqual(step.simulated.step_time_s / row.simulated.step_time_s, 1, places=5)
 
     def test_dp_follows_a_degree_beside_a_found_plan(self) -> None:
         step = stepcast.predict("live-tiny-dp2", plan=stepcast.Plan({"tp": 1, "dp": 2}), tp=2, num_gpus=2)
@@ -205,10 +205,10 @@ class Scenarios(unittest.TestCase):
             pathlib.Path(folder, "own.json").write_text(json.dumps(model))
             mine = pathlib.Path(folder, "mine.json")
             mine.write_text(json.dumps({**scenario, "model": "./own.json"}))
-            expected = stepcast.predict(SCENARIO).step_time_s
-            self.assertEqual(stepcast.predict(mine).step_time_s, expected)
-            self.assertEqual(stepcast.predict(mine, name="changed").step_time_s, expected)
-            self.assertEqual(stepcast.predict(mine, model=pathlib.Path("own.json")).step_time_s, expected)
+            expected = stepcast.predict(SCENARIO).simulated.step_time_s
+            self.assertEqual(stepcast.predict(mine).simulated.step_time_s, expected)
+            self.assertEqual(stepcast.predict(mine, name="changed").simulated.step_time_s, expected)
+            self.assertEqual(stepcast.predict(mine, model=pathlib.Path("own.json")).simulated.step_time_s, expected)
 
 
 class QuestionsWithoutAScenario(unittest.TestCase):
@@ -239,7 +239,7 @@ class QuestionsWithoutAScenario(unittest.TestCase):
     def test_a_plan_that_was_found_gets_no_defaults(self) -> None:
         plans = stepcast.search(**self.JOB, gpus=2, variants=True, within=50).plans
         found = next(found for found in plans if found.plan.dp == 2 and "overlap_param_gather" not in found.plan)
-        self.assertEqual(stepcast.predict(**self.JOB, gpus=2, plan=found.plan).step_time_s, found.step_time_s)
+        self.assertEqual(stepcast.predict(**self.JOB, gpus=2, plan=found.plan).simulated.step_time_s, found.simulated.step_time_s)
 
     def test_compare_clusters(self) -> None:
         found = stepcast.search(model="qwen3-0.6b", gpus=1, tokens="1B", topologies=["h100", "b200"])
@@ -308,7 +308,7 @@ class Mistakes(unittest.TestCase):
         worker.close()
         with self.assertRaisesRegex(stepcast.StepcastError, "closed"):
             worker.predict("live-tiny-1")
-        self.assertGreater(stepcast.predict("live-tiny-1").step_time_s, 0)
+        self.assertGreater(stepcast.predict("live-tiny-1").simulated.step_time_s, 0)
 
     def test_an_interrupted_query_leaves_no_stale_answer(self) -> None:
         def interrupt(*_: object) -> None:
@@ -335,7 +335,7 @@ class Mistakes(unittest.TestCase):
 class Threads(unittest.TestCase):
     def test_share_a_worker(self):
         def step_time(size):
-            return stepcast.predict("live-tiny-1", plan={"micro_batch_size": size}).step_time_s
+            return stepcast.predict("live-tiny-1", plan={"micro_batch_size": size}).simulated.step_time_s
 
         expected = {size: step_time(size) for size in (1, 2, 4, 8)}
         found = {}

@@ -113,7 +113,7 @@ class Refitting(unittest.TestCase):
     def test_1_kernels(self) -> None:
         def step_time() -> float:
             job = "--model llama3.2-1b --topology rtx4090-1 --stack pytorch --ignore-memory"
-            return self.stepcast(f"predict {job}")["step_time_s"]
+            return self.stepcast(f"predict {job}")["simulated"]["step_time_s"]
 
         shipped = step_time()
         self.plant(place := "topologies/calibrations/rtx-4090.json gemm.bf16.efficiency", 0.5)

@@ -204,7 +204,7 @@ class Switches(Comparisons):
                 self.assertEqual("for another network" in other["notes"][0], bool(hardware))
         alone = self.run_command("predict", "job.json", "--network", "ethernet", "--json")
         self.assertIn("switch is for another network", " ".join(alone.stderr.split()))
-        self.assertEqual(json.loads(alone.stdout)["step_time_s"], other["step_time_s"])
+        self.assertEqual(json.loads(alone.stdout)["simulated"]["step_time_s"], other["simulated"]["step_time_s"])
 
     def test_a_fabric_without_routing_has_the_switch_of_each_kind(self) -> None:
         quotes = {"qm9700": "1e6 USD", "tomahawk5": "2e6 USD", "sn5600": "3e6 USD"}
@@ -252,7 +252,7 @@ class Reproduction(Comparisons):
                                  (["search", *FIXED_PLAN, "-o", "best.json"], ["predict", "best.json"])):
             networks = self.answer(*compare, *question)["networks"]
             row, step = networks["candidates"][networks["chosen"]], self.answer(*predict)
-            self.assertEqual(step["step_time_s"], row["step_time_s"])
+            self.assertEqual(step["simulated"]["step_time_s"], row["simulated"]["step_time_s"])
             self.assertAlmostEqual(step["per_trillion_tokens"]["owned_cost_usd"] / row[OWNED], 1)
 
     def test_leaves_that_a_flag_has_resized_still_follow(self) -> None:

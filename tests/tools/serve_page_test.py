@@ -260,8 +260,8 @@ class PageTest(ServerCase):
                 direct = json.loads(self.shell(f"stepcast {ask} {' '.join(typed)} --json"))
                 best, pasted = direct.get("plans", [direct])[0], self.terminal_answer()
                 self.assertIn(step_text(best), self.text("#headline"))
-                self.assertEqual((pasted["step_time_s"], pasted["run"]["rent_usd"]),
-                                 (best["step_time_s"], best.get("run_rent_usd") or best["run"]["rent_usd"]))
+                self.assertEqual((pasted["simulated"]["step_time_s"], pasted["run"]["rent_usd"]),
+                                 (best["simulated"]["step_time_s"], best.get("run_rent_usd") or best["run"]["rent_usd"]))
 
     def test_a_served_plan_with_dp_is_edited_and_an_owned_cluster_has_a_cost(self) -> None:
         job = {"model": "gpt2-small", "topology": "dgx-h100", "stack": "megatron-core", "plan": {},
@@ -463,7 +463,7 @@ class PageTest(ServerCase):
         # The log needs several requests.
         (runs / "mine.log").write_text("".join(
             f" iteration {step}/ 999 | consumed samples: {batch * step} | elapsed time per iteration (ms): "
-            f"{1400 * before['step_time_s']:.1f} | global batch size: {batch} | lm loss: 9.8E+00 |\n"
+            f"{1400 * before['simulated']['step_time_s']:.1f} | global batch size: {batch} | lm loss: 9.8E+00 |\n"
             for step in range(1, 999)))
         self.click("#measured summary")
         self.upload("#upload-runs", "#about-runs", runs / "mine.log", runs / "mine.json")

@@ -60,7 +60,7 @@ class AtFluidFidelity(unittest.TestCase):
         self.assertEqual(column(links, kind="nic_up"), [sent / 2] * 8)
         self.assertEqual(column(links, kind="leaf_up"), [sent] * 2)
         self.assertEqual(set(column(links, "wait_s")), {0})
-        step = json.loads(self.done.stdout)["step_time_s"]
+        step = json.loads(self.done.stdout)["simulated"]["step_time_s"]
         self.assertAlmostEqual(column(links, "utilization", kind="nic_up")[0], sent / 2 / 10e9 / step, 5)
 
     def test_trees_send_the_buffer_up_and_down_each_edge(self) -> None:

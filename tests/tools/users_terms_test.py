@@ -66,7 +66,7 @@ class Cards(Case):
         job = "predict --model llama3.2-1b --lora --seq-len 1k --topology"
         for cards in ("3060 3060ti 3070 3080 3090", "4060 4060ti 4070 4070tisuper 4080 4090",
                       "5060ti 5070 5070ti 5080 5090"):
-            times = [self.answer(f"{job} {card}")["step_time_s"] for card in cards.split()]
+            times = [self.answer(f"{job} {card}")["simulated"]["step_time_s"] for card in cards.split()]
             self.assertEqual(times, sorted(set(times), reverse=True), cards)
 
     def test_an_unknown_card_gets_its_neighbors_and_a_workaround(self) -> None:
@@ -160,7 +160,7 @@ class Spellings(Case):
         self.stepcast(f"search {job} --network tcp --effort 0.02 -o alone.json")
         saved = [json.loads((self.folder / name).read_text())["topology"] for name in ("tcp.json", "alone.json")]
         self.assertEqual(*saved)
-        tcp, own = (self.answer(f"predict {job} --mbs 1 {flag}")["step_time_s"] for flag in ("--network tcp", ""))
+        tcp, own = (self.answer(f"predict {job} --mbs 1 {flag}")["simulated"]["step_time_s"] for flag in ("--network tcp", ""))
         self.assertGreater(tcp, own)
         self.stepcast(f"predict {self.JOB} --topology mi300x --gpus 16 --network efa", code=6)
 

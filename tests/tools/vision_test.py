@@ -84,8 +84,8 @@ class VisionLanguage(unittest.TestCase):
         def cost_of_loop(question: str) -> float:
             line = f"predict {question} --lora --mbs 2 --global-batch-size 2 --image-pixels 896x672"
             line += " --set stack.costs.issue_forward=1ms --set stack.costs.issue_backward=1ms"
-            return (self.answer(line)["step_time_s"] -
-                    self.answer(f"{line} --set stack.tower_window_loop=false")["step_time_s"])
+            return (self.answer(line)["simulated"]["step_time_s"] -
+                    self.answer(f"{line} --set stack.tower_window_loop=false")["simulated"]["step_time_s"])
         # This CPU is the bottleneck. 28 layers have 2 images x 8 x 6 windows of 112 pixels, in three passes.
         self.assertAlmostEqual(cost_of_loop(QWEN) / (28 * (96 - 1) * 3 * 1e-3), 1, delta=0.02)
         self.assertEqual(cost_of_loop(f"{QWEN} --mean-length 300 --packing"), 0)
@@ -110,7 +110,7 @@ class VisionLanguage(unittest.TestCase):
             self.assertEqual(run(f"search {question} -o {folder}/best.json").returncode, 0)
             best = self.answer(f"predict {folder}/best.json")
         self.assertEqual(best["tp"], 1)
-        self.assertLess(best["step_time_s"], 1.02 * self.answer(f"predict {question}")["step_time_s"])
+        self.assertLess(best["simulated"]["step_time_s"], 1.02 * self.answer(f"predict {question}")["simulated"]["step_time_s"])
 
     def test_errors_name_the_fix(self) -> None:
         for line, code, message in (

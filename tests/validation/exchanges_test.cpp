@@ -95,7 +95,9 @@ TEST(PublishedExchanges, PowerSgdSavesWhatWasMeasured) {
 
 TEST(PublishedExchanges, MethodsThatWereMeasuredSlowerComeWithAWarning) {
   for (const char* method : {R"("method": "sign")", R"("method": "top_k", "density": 0.0039)"})
-    EXPECT_NE(compressed(method).warning.find("slower than no compression"), std::string::npos);
+    EXPECT_NE(
+        testing::PrintToString(compressed(method).warnings).find("slower than no compression"),
+        std::string::npos);
 }
 
 }  // namespace

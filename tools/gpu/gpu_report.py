@@ -113,7 +113,7 @@ def figures_of(name: str, results: pathlib.Path) -> dict[str, Any]:
     if name == "rates":
         return {key: value for key, value in document.items() if key == "benchmarks"}
     if name.startswith("predict-"):
-        return {key: value for key, value in document.items() if key == "step_time_s"}
+        return {key: value for key, value in document.items() if key == "simulated"}
     return document
 
 
