@@ -5,7 +5,6 @@
 #include <cmath>
 #include <string_view>
 
-#include "sim/base/csv/csv_line.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
 #include "sim/topology/parts/catalog.h"
@@ -138,50 +137,40 @@ bool has_price_source(const NetworkPart& part) {
   return !part.price_source.empty() && part.price_source != name_of(PriceOrigin::kAssumed);
 }
 
-void write_part_price(JsonWriter& json, const NetworkPart& part) {
-  json.member("price_origin", name_of(part.origin));
-  if (!part.price_valid_on.empty()) json.member("price_valid_on", part.price_valid_on);
-  if (has_price_source(part)) json.member("price_source", part.price_source);
+Figures part_price_figures(const NetworkPart& part) {
+  return {{"price_origin", name_of(part.origin)},
+          {"price_valid_on", unless_empty(part.price_valid_on)},
+          {"price_source", when(has_price_source(part), part.price_source)}};
 }
 
-void write_part_lines(JsonWriter& json, std::string_view key, const PartsList& list,
-                      const std::vector<PartsLine>& lines) {
-  json.key(key);
-  json.begin_array();
-  for (const PartsLine& line : lines) {
-    json.begin_object(JsonWriter::Layout::kOneLine);
-    json.member("level", line.level);
-    json.member("type", name_of(line.part.type));
-    json.member("part", line.part.name);
-    json.member("description", line.part.description);
-    if (const PartUse use = use_of_part(list, line); use.speed > BytesPerSec{}) {
-      json.member("ports", use.ports);
-      json.member("speed_bytes_per_s", use.speed.value());
-    }
-    if (is_link_part(line.part)) json.member("medium", name_of(line.part.medium));
-    json.member("count", line.count);
-    json.member("unit_price_usd", line.part.price.value());
-    json.member("price_usd", line.price().value());
-    json.member("unit_power_w", line.part.power.value());
-    json.member("power_w", line.power().value());
-    write_part_price(json, line.part);
-    json.end_object();
-  }
-  json.end_array();
-}
-
-std::string part_csv_line(const char* scope, const PartsList& list, const PartsLine& line) {
-  const NetworkPart& part = line.part;
+Figures part_line_figures(const PartsList& list, const PartsLine& line) {
   const PartUse use = use_of_part(list, line);
   const bool has_links = use.speed > BytesPerSec{};
-  return csv_line({scope, line.level, std::string(name_of(part.type)), part.name, part.description,
-                   has_links ? std::to_string(use.ports) : "",
-                   has_links ? number_text(gigabits_of(use.speed)) : "",
-                   is_link_part(part) ? std::string(name_of(part.medium)) : "",
-                   std::to_string(line.count), number_text(part.price.value()),
-                   number_text(line.price().value()), number_text(part.power.value()),
-                   number_text(line.power().value()), std::string(name_of(part.origin)),
-                   part.price_valid_on, has_price_source(part) ? part.price_source : ""});
+  return {{"level", line.level},
+          {"type", name_of(line.part.type)},
+          {"part", line.part.name},
+          {"description", line.part.description},
+          {"ports", when(has_links, use.ports)},
+          {"speed_bytes_per_s", when(has_links, use.speed)},
+          {"medium", when(is_link_part(line.part), name_of(line.part.medium))},
+          {"count", line.count},
+          {"unit_price_usd", line.part.price},
+          {"price_usd", line.price()},
+          {"unit_power_w", line.part.power},
+          {"power_w", line.power()},
+          part_price_figures(line.part)};
+}
+
+/// Returns a row that has every column, in the order in which spreadsheets expect them.
+Figures part_csv_row(const char* scope, const PartsList& list, const PartsLine& line) {
+  const Figures figures = part_line_figures(list, line);
+  Figures row = {{"scope", scope}};
+  for (const char* key : {"level", "type", "part", "description", "ports", "speed_gbit_per_s",
+                          "medium", "count", "unit_price_usd", "price_usd", "unit_power_w",
+                          "power_w", "price_origin", "price_valid_on", "price_source"})
+    row.add({{key, ""}, {key, figures.at(key)}});
+  const BytesPerSec speed = use_of_part(list, line).speed;
+  return row.add("speed_gbit_per_s", when(speed > BytesPerSec{}, gigabits_of(speed)));
 }
 
 /// Formats a part's specifications, such as "infiniband, 128 x 200 Gb/s or 64 x 400 Gb/s".
@@ -205,8 +194,10 @@ std::string part_figures_text(const NetworkPart& part) {
 void add_parts_warnings(Document& document, const PartsList& list) {
   if (list.warnings.empty()) return;
   document.begin_group("warnings");
-  for (const std::string& warning : note_texts(list.warnings))
-    document.paragraph("Warning: " + warning);
+  for (const Note& warning : list.warnings) {
+    document.paragraph("Warning: " + warning.text);
+    document.explains(warning.code);
+  }
   document.end_group();
   document.gap();
 }
@@ -214,7 +205,10 @@ void add_parts_warnings(Document& document, const PartsList& list) {
 void add_parts_list(Document& document, const PartsList& list) {
   if (list.lines.empty() && list.node_lines.empty()) return;
   const auto add_notes = [&] {
-    for (const Note& note : list.notes) document.paragraph(note.text);
+    for (const Note& note : list.notes) {
+      document.paragraph(note.text);
+      document.explains(note.code);
+    }
   };
   if (!document.shows(Detail::kPage)) {
     document.table(parts_table_for_terminal(list));
@@ -245,31 +239,24 @@ std::vector<std::string> part_price_sources(const PartsList& list) {
   return sources;
 }
 
-std::string parts_csv(const PartsList& list) {
-  std::string text =
-      csv_line({"scope", "level", "type", "part", "description", "ports", "speed_gbit_per_s",
-                "medium", "count", "unit_price_usd", "price_usd", "unit_power_w", "power_w",
-                "price_origin", "price_valid_on", "price_source"});
-  for (const PartsLine& line : list.lines) text += part_csv_line("network", list, line);
-  for (const PartsLine& line : list.node_lines) text += part_csv_line("node", list, line);
-  return text;
+std::vector<Figures> parts_csv_rows(const PartsList& list) {
+  std::vector<Figures> rows;
+  for (const PartsLine& line : list.lines) rows.push_back(part_csv_row("network", list, line));
+  for (const PartsLine& line : list.node_lines) rows.push_back(part_csv_row("node", list, line));
+  return rows;
 }
 
-void write_parts(JsonWriter& json, const PartsList& list) {
-  json.key("parts");
-  json.begin_object();
-  write_part_lines(json, "network", list, list.lines);
-  json.member("switches", list.count(PartType::kSwitch));
-  json.member("cables", list.count(PartType::kCable));
-  json.member("transceivers", list.count(PartType::kTransceiver));
-  json.member("price_usd", list.price().value());
-  json.member("power_w", list.power().value());
-  write_part_lines(json, "nodes", list, list.node_lines);
-  json.key("notes");
-  json.begin_array();
-  for (const Note& note : list.notes) json.value(note.text);
-  json.end_array();
-  json.end_object();
+Figures parts_figures(const PartsList& list) {
+  const auto of_line = [&](const PartsLine& line) { return part_line_figures(list, line); };
+  return {{"network", list_of(list.lines, of_line)},
+          {"switches", list.count(PartType::kSwitch)},
+          {"cables", list.count(PartType::kCable)},
+          {"transceivers", list.count(PartType::kTransceiver)},
+          {"price_usd", list.price()},
+          {"power_w", list.power()},
+          {"nodes", list_of(list.node_lines, of_line)},
+          noted(list.warnings),
+          noted(list.notes)};
 }
 
 std::string catalog_part_text(const NetworkPart& part) {
@@ -279,33 +266,25 @@ std::string catalog_part_text(const NetworkPart& part) {
          price_origin_text(part) + (has_price_source(part) ? " (" + part.price_source + ")" : "");
 }
 
-void write_catalog_part(JsonWriter& json, const NetworkPart& part) {
-  json.begin_object(JsonWriter::Layout::kOneLine);
-  json.member("name", part.name);
-  json.member("type", name_of(part.type));
-  json.member("description", part.description);
-  json.member("summary", part_figures_text(part));
-  if (part.type == PartType::kSwitch) {
-    json.member("network", part.network);
-    json.member("cages", part.cages);
-    json.key("port_modes");
-    json.begin_array();
-    for (const PortMode& mode : part.modes) {
-      json.begin_object();
-      json.member("speed_bytes_per_s", mode.speed.value());
-      json.member("count", mode.count);
-      json.end_object();
-    }
-    json.end_array();
-  }
-  if (part.bandwidth > BytesPerSec{}) json.member("bandwidth_bytes_per_s", part.bandwidth.value());
-  if (part.type == PartType::kTransceiver) json.member("ports", part.ports);
-  if (is_link_part(part)) json.member("medium", name_of(part.medium));
-  if (part.reach_m > 0) json.member("reach_m", part.reach_m);
-  json.member("power_w", part.power.value());
-  json.member("price_usd", part.price.value());
-  write_part_price(json, part);
-  json.end_object();
+Figures catalog_part_figures(const NetworkPart& part) {
+  const auto of_mode = [](const PortMode& mode) {
+    return Figures{{"speed_bytes_per_s", mode.speed}, {"count", mode.count}};
+  };
+  return {
+      {"name", part.name},
+      {"type", name_of(part.type)},
+      {"description", part.description},
+      {"summary", part_figures_text(part)},
+      when(part.type == PartType::kSwitch, Figures{{"network", part.network},
+                                                   {"cages", part.cages},
+                                                   {"port_modes", list_of(part.modes, of_mode)}}),
+      {"bandwidth_bytes_per_s", when(part.bandwidth > BytesPerSec{}, part.bandwidth)},
+      {"ports", when(part.type == PartType::kTransceiver, part.ports)},
+      {"medium", when(is_link_part(part), name_of(part.medium))},
+      {"reach_m", when(part.reach_m > 0, part.reach_m)},
+      {"power_w", part.power},
+      {"price_usd", part.price},
+      part_price_figures(part)};
 }
 
 }  // namespace stepcast

@@ -1,11 +1,11 @@
-// Formats the parts list of a network, and the catalog of parts, as text, HTML, CSV and JSON.
+// The text and the figures of a network's parts list, and of the catalog of parts.
 #pragma once
 
 #include <string>
 #include <vector>
 
+#include "sim/base/answer/figures.h"
 #include "sim/base/document/document.h"
-#include "sim/base/json_writer.h"
 #include "sim/topology/parts/parts_list.h"
 
 namespace stepcast {
@@ -21,16 +21,15 @@ void add_parts_list(Document& document, const PartsList& list);
 /// without a price source are skipped.
 std::vector<std::string> part_price_sources(const PartsList& list);
 
-/// Formats the parts list as CSV, with a header and one row per entry. It has no totals.
-std::string parts_csv(const PartsList& list);
+/// Returns one row for each entry, without totals.
+std::vector<Figures> parts_csv_rows(const PartsList& list);
 
-/// Writes the member "parts" of the current JSON object.
-void write_parts(JsonWriter& json, const PartsList& list);
+/// Returns the entries and their totals, with the list's warnings and notes.
+Figures parts_figures(const PartsList& list);
 
 /// Returns a one-line description of a catalog part, including its price and the price's date and
 /// source.
 std::string catalog_part_text(const NetworkPart& part);
-/// Writes one item of the hardware catalog, such as a switch or a cable, as a JSON object.
-void write_catalog_part(JsonWriter& json, const NetworkPart& part);
+Figures catalog_part_figures(const NetworkPart& part);
 
 }  // namespace stepcast

@@ -151,7 +151,7 @@ class PartsList(Commands):
                 after_title = self.run_command("topology", "net.json", *flags).split("\n", 1)[1]
                 self.assertTrue(" ".join(after_title.split()).startswith("Warning: " + warning))
             self.assertIn(f"warning: net.json: {warning}\n", self.run_command("check", "net.json"))
-            self.assertRegex(self.page("topology", "net.json"), rf'class="warnings">\n<p>Warning: A {what} needs 66')
+            self.assertRegex(self.page("topology", "net.json"), rf'class="cautions">\n<p>Warning: A {what} needs 66')
         self.assertIn("A router needs", self.run_command("check", "job.json", "--set", "num_gpus=1024",
                                                          "--set", "training.global_batch_size=1024"))
         self.describe(128, {"kind": "rail_optimized", "nodes_per_leaf": 32})

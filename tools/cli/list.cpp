@@ -4,7 +4,6 @@
 #include <map>
 #include <memory>
 
-#include "sim/base/json_list.h"
 #include "sim/base/text/text_wrap.h"
 #include "sim/collective/algorithms.h"
 #include "sim/compute/kernels.h"
@@ -20,6 +19,7 @@
 #include "sim/topology/parts/catalog.h"
 #include "sim/topology/shapes/fabric_shape.h"
 #include "tools/cli/commands.h"
+#include "tools/cli/common/answer.h"
 
 namespace stepcast::cli {
 namespace {
@@ -70,20 +70,13 @@ std::vector<Entry> stacks(const Library& library) {
   return entries;
 }
 
-void write_stack_details(JsonWriter& json, const Library& library) {
-  json.key("stack_details");
-  json.begin_array();
-  for (const StackEntry& stack : stack_entries(library)) {
-    json.begin_object();
-    json.member("name", stack.name);
-    json.member("software", software_text(stack.any));
-    write_list(json, "fitted_on", stack.fitted_on);
-    json.member("fitted_to", stack.any.software.fitted_to);
-    json.member("use", stack.any.software.use);
-    json.member("hidden", stack.any.software.hidden);
-    json.end_object();
-  }
-  json.end_array();
+Figures stack_entry_figures(const StackEntry& stack) {
+  return {{"name", stack.name},
+          {"software", software_text(stack.any)},
+          {"fitted_on", stack.fitted_on},
+          {"fitted_to", stack.any.software.fitted_to},
+          {"use", stack.any.software.use},
+          {"hidden", stack.any.software.hidden}};
 }
 
 /// Named KIND/ALGORITHM, since algorithms of several kinds share a name.
@@ -100,13 +93,6 @@ std::vector<Entry> network_parts(const Library&) {
   for (const NetworkPart& part : shipped_parts())
     entries.push_back({part.name, catalog_part_text(part), ""});
   return entries;
-}
-
-void write_part_details(JsonWriter& json) {
-  json.key("part_details");
-  json.begin_array();
-  for (const NetworkPart& part : shipped_parts()) write_catalog_part(json, part);
-  json.end_array();
 }
 
 template <auto table>
@@ -143,40 +129,20 @@ constexpr std::array<Category, 18> kCategories = {{
     {"kernels", rows<kernel_table>},
 }};
 
-void print_json(const std::string& only, const Library& library) {
-  JsonWriter json;
-  json.begin_object();
-  std::vector<Entry> all;
-  for (const Category& category : kCategories) {
-    if (!only.empty() && only != category.name) continue;
-    json.key(category.name);
-    json.begin_array();
-    for (Entry& entry : category.entries(library)) {
-      json.value(entry.name);
-      entry.name = std::string(category.name) + "/" + entry.name;
-      all.push_back(std::move(entry));
+/// The name of a category, and its entries.
+using Listed = std::pair<std::string, std::vector<Entry>>;
+
+Figures listed_figures(const std::vector<Listed>& categories) {
+  Figures names, files, details;
+  for (const auto& [category, entries] : categories) {
+    names.add(category, list_of(entries, &Entry::name));
+    for (const Entry& entry : entries) {
+      const std::string key = category + "/" + entry.name;
+      files.add(key, unless_empty(entry.file));
+      details.add(key, Figures{{"description", entry.description}, {"hidden", entry.hidden}});
     }
-    json.end_array();
   }
-  json.key("files");
-  json.begin_object();
-  for (const Entry& entry : all)
-    if (!entry.file.empty()) json.member(entry.name, entry.file);
-  json.end_object();
-  json.key("entries");
-  json.begin_object();
-  for (const Entry& entry : all) {
-    json.key(entry.name);
-    json.begin_object(JsonWriter::Layout::kOneLine);
-    json.member("description", entry.description);
-    json.member("hidden", entry.hidden);
-    json.end_object();
-  }
-  json.end_object();
-  if (only.empty() || only == "stacks") write_stack_details(json, library);
-  if (only.empty() || only == "parts") write_part_details(json);
-  json.end_object();
-  print(json.text());
+  return {names, {"files", files}, {"entries", details}};
 }
 
 std::string folder_of(const Entry& entry) {
@@ -211,14 +177,14 @@ std::string condensed(const std::vector<Entry>& entries, const std::string& usua
 }
 
 /// The heading names the folder that holds most of the category's files.
-std::string to_text(const Category& category, const Library& library, bool all, bool names_only) {
-  std::vector<Entry> entries = category.entries(library);
+std::string category_text(const std::string& name, std::vector<Entry> entries, bool all,
+                          bool names_only) {
   const std::size_t hidden =
       all ? 0 : std::erase_if(entries, [](const Entry& e) { return e.hidden; });
   std::map<std::string, std::size_t> folders;
   for (const Entry& entry : entries) ++folders[folder_of(entry)];
   const auto usual = std::ranges::max_element(folders, {}, [](const auto& f) { return f.second; });
-  std::string text = category.name;
+  std::string text = name;
   if (usual != folders.end() && !usual->first.empty()) text += "  (" + usual->first + ")";
   text += "\n";
   if (!entries.empty()) text += (names_only ? condensed : described)(entries, usual->first);
@@ -226,21 +192,36 @@ std::string to_text(const Category& category, const Library& library, bool all, 
   return text;
 }
 
-void print_text(const std::string& only, const Library& library, bool all) {
-  const bool is_overview = only.empty() && !all;
-  std::string text;
+void print_list(const std::string& only, bool all, const FormatArguments& formats) {
+  const Library library = find_library();
+  const auto is_asked = [&](std::string_view name) { return only.empty() || only == name; };
+  std::vector<Listed> categories;
   for (const Category& category : kCategories)
-    if (only.empty() || only == category.name) text += to_text(category, library, all, is_overview);
-  if (is_overview)
-    text += "\n`stepcast list CATEGORY` prints one name per line, with descriptions.\n";
-  print(text);
+    if (is_asked(category.name)) categories.emplace_back(category.name, category.entries(library));
+  Figures figures = listed_figures(categories);
+  // Stacks take a second to load again, and the text does not need their details.
+  if (formats.json && is_asked("stacks"))
+    figures.add("stack_details", list_of(stack_entries(library), stack_entry_figures));
+  if (is_asked("parts"))
+    figures.add("part_details", list_of(shipped_parts(), catalog_part_figures));
+  const auto document = [&](Detail detail) {
+    const bool is_overview = only.empty() && !all;
+    Document text(detail);
+    for (const auto& [name, entries] : categories)
+      text.verbatim(category_text(name, entries, all, is_overview));
+    if (is_overview)
+      text.heading("`stepcast list CATEGORY` prints one name per line, with descriptions.");
+    return text;
+  };
+  print_answer({.schema = "stepcast.list/2", .figures = figures, .document = document}, formats,
+               {.is_whole = true});
 }
 
 }  // namespace
 
 void add_list(Options& options, std::function<int()>& run) {
   const auto category = std::make_shared<std::string>();
-  const auto json = std::make_shared<bool>(false);
+  const auto formats = std::make_shared<FormatArguments>();
   std::vector<std::string> names;
   for (const Category& row : kCategories) names.push_back(row.name);
   names.insert(names.end(), {"clusters", "gpus"});
@@ -248,16 +229,15 @@ void add_list(Options& options, std::function<int()>& run) {
       .add("category", *category,
            "list only this category; clusters are topologies, and gpus are devices")
       .one_of(names);
-  options.add("--json", *json, "print JSON instead of text");
+  options.add("--json", formats->json, "print JSON instead of text");
   const auto all = std::make_shared<bool>(false);
   options.add(
       "--all", *all,
       "also list test scenarios, toy models, smaller boxes and the stacks of rarely used software");
-  run = [category, json, all] {
+  run = [category, formats, all] {
     if (*category == "clusters") *category = "topologies";
     if (*category == "gpus") *category = "devices";
-    const Library library = find_library();
-    *json ? print_json(*category, library) : print_text(*category, library, *all);
+    print_list(*category, *all, *formats);
     return 0;
   };
 }

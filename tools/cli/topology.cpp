@@ -6,14 +6,13 @@
 #include <vector>
 
 #include "sim/apps/html/drawing/topology_svg.h"
-#include "sim/apps/html/pages/topology_page.h"
 #include "sim/base/numerics/arithmetic.h"
 #include "sim/base/quantity_text.h"
 #include "sim/predict/load/load_scenario.h"
-#include "sim/report/parts_report.h"
 #include "sim/topology/parts/sizing.h"
 #include "sim/topology/shapes/leaf_spine.h"
 #include "tools/cli/commands.h"
+#include "tools/cli/common/answer.h"
 #include "tools/cli/common/gpus_option.h"
 #include "tools/cli/common/scenario_arguments.h"
 #include "tools/cli/topology/view.h"
@@ -21,14 +20,14 @@
 namespace stepcast::cli {
 namespace {
 
-struct TopologyArguments {
+struct TopologyArguments : FormatArguments {
   std::vector<std::string> changes;
   std::string topology;
   std::int64_t gpus = 0;  // 0: all
   ClusterArguments cluster;
   std::string route;
-  std::string svg, page, csv;
-  bool json = false, parts = false;
+  std::string svg;
+  bool parts = false;
 };
 
 /// Rejects a graph that would fill the memory. Its links are linear in the GPUs, except for those
@@ -63,16 +62,12 @@ void show_topology(const TopologyArguments& arguments) {
   }
   if (arguments.parts) {
     const PartsList parts = list_parts(topology, gpus);
-    if (!arguments.csv.empty()) write_output(arguments.csv, parts_csv(parts));
-    return print((arguments.json ? parts_only_json : parts_only_text)(topology, gpus, parts));
+    return print_answer(parts_answer(topology, gpus, parts), arguments, {.is_whole = true});
   }
   require_bounded_graph(topology, nodes);
   const TopologyView view(std::move(topology), asked, arguments.route);
-  if (!arguments.page.empty())
-    write_output(arguments.page, topology_page(view.survey, view.gear, view.running));
   if (!arguments.svg.empty()) write_output(arguments.svg, topology_svg(view.survey));
-  if (!arguments.csv.empty()) write_output(arguments.csv, parts_csv(view.survey.parts));
-  print(arguments.json ? view_json(view) : view_text(view));
+  print_answer(view_answer(view), arguments, {.is_whole = true});
 }
 
 }  // namespace
@@ -91,15 +86,10 @@ void add_topology(Options& options, std::function<int()>& run) {
                   "show the route between two GPUs, A:B (default: the first and the last)");
   const Option& svg =
       options.add("--svg", arguments->svg, "draw the cluster in this SVG file").writes_file();
-  const Option& page =
-      options.add("--report", arguments->page, "write a self-contained HTML report with charts")
-          .writes_file();
   options.add("--parts", arguments->parts, "print only the parts list, without building the graph")
       .excludes(route)
-      .excludes(svg)
-      .excludes(page);
-  options.add("--csv", arguments->csv, "write the parts list to this CSV file").writes_file();
-  options.add("--json", arguments->json, "print JSON instead of the table");
+      .excludes(svg);
+  arguments->declare_format(options);
   declare_set(options, arguments->changes, /*is_job=*/false);
   arguments->cluster.declare(options);
   run = [arguments, &options] {

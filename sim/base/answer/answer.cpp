@@ -126,8 +126,9 @@ std::string to_csv(const Answer& answer, std::span<const Note> printed) {
         warnings.push_back(entry.note);
     return Figures{row, {"warnings", warning_texts(warnings)}};
   };
-  const Datum rows =
-      answer.rows.empty() ? std::vector{notes.figures} : notes.figures.at(answer.rows);
+  const Datum rows = answer.csv_rows       ? answer.csv_rows()
+                     : answer.rows.empty() ? std::vector{notes.figures}
+                                           : notes.figures.at(answer.rows);
   return csv_text(rows.list() != nullptr ? list_of(*rows.list(), csv_row) : std::vector<Figures>());
 }
 

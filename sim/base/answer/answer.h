@@ -23,6 +23,9 @@ struct Answer {
   std::function<Document(Detail)> document;
   /// Renders the document as an HTML page. Only a document with charts needs this.
   std::function<std::string(const Document&)> page = {};
+  /// Returns the rows of the CSV in place of `rows`, if no list of `figures` has them, such as one
+  /// for each training step.
+  std::function<std::vector<Figures>()> csv_rows = {};
 };
 
 /// Returns the figures with "schema", stepcast's version, "warnings" and "coded_notes". Equal notes

@@ -43,6 +43,7 @@ struct BlockText {
   }
   std::string operator()(const Document::Details&) const { return "\n"; }
   std::string operator()(const Table& table) const { return to_text(table); }
+  std::string operator()(const Document::Verbatim& lines) const { return lines.text; }
   std::string operator()(const Document::Figure&) const { return ""; }
   std::string operator()(const Document::Group&) const { return ""; }
   std::string operator()(const Document::Gap&) const { return "\n"; }

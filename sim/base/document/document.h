@@ -56,6 +56,9 @@ class Document {
     std::string label;
     std::vector<std::string> words;  ///< shell-quoted arguments; a line may break between them
   };
+  struct Verbatim {
+    std::string text;  ///< whole lines
+  };
   struct Figure {
     std::string name;
   };
@@ -64,8 +67,8 @@ class Document {
   };
   struct Gap {};
   struct Details {};
-  using Block = std::variant<Title, Heading, Paragraph, Line, List, Command, Table, Figure, Group,
-                             Gap, Details>;
+  using Block = std::variant<Title, Heading, Paragraph, Line, List, Command, Table, Verbatim,
+                             Figure, Group, Gap, Details>;
 
   /// Creates an empty document. In a terminal, lines wrap at `width` columns, and the text after a
   /// line's label begins at column `margin`.
@@ -89,6 +92,10 @@ class Document {
   /// text.
   void subtitle(std::string text) {
     if (!text.empty()) title(std::move(text));
+  }
+  /// Adds the title that a page needs, for an answer whose text has none.
+  void page_title(std::string text) {
+    if (shows(Detail::kPage)) title(std::move(text));
   }
   void heading(std::string text) { add(Heading{std::move(text)}); }
   /// Adds a heading that appears on an HTML page but not in a terminal.
@@ -120,6 +127,10 @@ class Document {
     add(Command{std::move(label), std::move(words)});
   }
   void table(Table table) { add(std::move(table)); }
+  /// Adds lines whose layout is fixed, such as a table that other programs parse.
+  void verbatim(std::string text) {
+    if (!text.empty()) add(Verbatim{std::move(text)});
+  }
   /// Marks the place of the warnings, unless an earlier call has. By default, they precede the
   /// details and the ending; on a page, they follow the title.
   void place_warnings() {

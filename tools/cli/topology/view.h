@@ -1,11 +1,11 @@
-// The data that `stepcast topology` reports about a cluster, and functions that format it as text
-// or JSON.
+// The data that `stepcast topology` reports about a cluster, and its answers.
 #pragma once
 
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "sim/base/answer/answer.h"
 #include "sim/topology/survey.h"
 #include "sim/topology/switchgear.h"
 #include "sim/topology/upkeep.h"
@@ -47,12 +47,9 @@ struct TopologyView {
 std::vector<std::pair<std::string, std::int64_t>> counted_devices(const Topology& topology,
                                                                   std::int64_t ranks);
 
-std::string view_text(const TopologyView& view);
-std::string view_json(const TopologyView& view);
-
-/// These functions format only the network's bill of materials for the first `gpus` GPUs, with its
-/// warnings.
-std::string parts_only_text(const Topology& topology, std::int64_t gpus, const PartsList& parts);
-std::string parts_only_json(const Topology& topology, std::int64_t gpus, const PartsList& parts);
+/// In both answers, the CSV is the parts list. The arguments must outlive the answer.
+Answer view_answer(const TopologyView& view);
+/// Returns only the parts list of the first `gpus` GPUs.
+Answer parts_answer(const Topology& topology, std::int64_t gpus, const PartsList& parts);
 
 }  // namespace stepcast::cli

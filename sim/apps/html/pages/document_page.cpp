@@ -34,6 +34,7 @@ class BlockWriter {
   void add(const Document::Paragraph& paragraph) { page_.paragraph(paragraph.text); }
   void add(const Document::Line& line) { lines_.emplace_back(line.label, line.text); }
   void add(const Document::List& list) { page_.list(list.items); }
+  void add(const Document::Verbatim& lines) { page_.preformatted(lines.text); }
   void add(const Document::Group& group) {
     group.name.empty() ? page_.end_group() : page_.begin_group(group.name);
   }

@@ -92,6 +92,10 @@ void Page::end_section() {
 
 void Page::paragraph(const std::string& text) { body_ += "<p>" + prose(text) + "</p>\n"; }
 
+void Page::preformatted(const std::string& text) {
+  body_ += "<pre>" + xml_escaped(text) + "</pre>\n";
+}
+
 void Page::lead(const std::string& text) {
   begin_group("lead");
   paragraph(text);

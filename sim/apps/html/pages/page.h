@@ -58,6 +58,7 @@ class Page {
   void paragraph(const std::string& text);
   /// Adds a prominent paragraph, such as the sentence that says what a chart shows.
   void lead(const std::string& text);
+  void preformatted(const std::string& text);
   void list(const std::vector<std::string>& items);
   /// Wraps what is added until end_group() in an element of the CSS class `name`.
   void begin_group(const std::string& name);

@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "sim/apps/html/drawing/topology_svg.h"
+#include "sim/apps/html/pages/document_page.h"
 #include "sim/apps/html/pages/network_section.h"
 #include "sim/apps/html/pages/page.h"
 #include "sim/base/plain_text.h"
@@ -89,14 +90,14 @@ Card diameter_card(const FabricReport& fabric) {
 
 }  // namespace
 
-std::string topology_page(const NetworkSurvey& survey, const Switchgear& gear,
-                          const Upkeep& upkeep) {
+std::string topology_page(const NetworkSurvey& survey, const Switchgear& gear, const Upkeep& upkeep,
+                          const Document& warnings) {
   const Topology& topology = survey.topology;
   const FabricReport& fabric = survey.report;
   Page page(topology.name);
   page.picture(topology_svg(survey), "switches by level on top, nodes with NICs and GPUs below",
                true);
-  add_warnings_box(page, survey.parts);
+  add_document(page, warnings, {});
   page.paragraph(counted(fabric.gpus, "GPU") + " in " + counted(fabric.nodes, "node") + " with " +
                  counted(fabric.nics, "NIC") + "." +
                  (fabric.nodes > 1
