@@ -36,7 +36,7 @@ class AnswerNotes {
     bool is_general = false;  ///< The note is about the whole answer.
   };
 
-  AnswerNotes(const Answer& answer, std::span<const Note> printed) {
+  AnswerNotes(const Answer& answer, std::span<const Note> printed) : chosen_(answer.chosen_row) {
     for (const Note& note : answer.figures.notes) add(note, "");
     std::vector<Note> general;
     figures = *visited(answer.figures, general, true).object();
@@ -50,6 +50,12 @@ class AnswerNotes {
         first.push_back({.note = note, .is_general = true});
     }
     entries.insert(entries.begin(), first.begin(), first.end());
+    std::ranges::stable_partition(entries, [&](const Entry& entry) { return !is_aside(entry); });
+  }
+
+  /// Returns whether `entry` is only about alternatives to the recommended row.
+  bool is_aside(const Entry& entry) const {
+    return !chosen_.empty() && !entry.is_general && std::ranges::count(entry.rows, chosen_) == 0;
   }
 
   /// Returns the text of `entry`, after the names of its rows unless it is about all of them.
@@ -87,11 +93,13 @@ class AnswerNotes {
     Figures result;
     for (const Figure& figure : object.all()) result.add(figure.key, visited(figure.value, notes));
     if (!is_row) return result;
+    result.name = object.name;
     row_names_.insert(object.name);
     for (const Note& note : own) add(note, object.name);
     return result.add("warnings", warning_texts(own));
   }
 
+  std::string chosen_;
   std::map<std::pair<std::string, std::string>, std::size_t> places_;
   std::set<std::pair<std::size_t, std::string>> named_;
   std::set<std::string> row_names_;
@@ -101,28 +109,32 @@ class AnswerNotes {
 
 std::string to_json(const Answer& answer, std::span<const Note> printed) {
   const AnswerNotes notes(answer, printed);
-  const auto coded = [](const AnswerNotes::Entry& entry) {
-    return Figures{note_figures(entry.note),
-                   {"rows", entry.is_general ? std::vector<std::string>() : entry.rows}};
-  };
-  return json_text(
-      Figures{{"schema", answer.schema},
-              {"stepcast", stepcast_version()},
-              notes.figures,
-              {"warnings", warning_texts(list_of(notes.entries, &AnswerNotes::Entry::note))},
-              {"coded_notes", list_of(notes.entries, coded)}});
+  constexpr int kMostOfOneCode = 3;
+  std::map<std::string, int> counts;
+  std::vector<Note> listed;
+  std::vector<Figures> coded;
+  for (const AnswerNotes::Entry& entry : notes.entries) {
+    Note note = entry.note;
+    if (notes.is_aside(entry)) note.text = notes.text_with_rows(entry);
+    coded.push_back(
+        {note_figures(note), {"rows", entry.is_general ? std::vector<std::string>() : entry.rows}});
+    if (entry.is_general || ++counts[note.code] <= kMostOfOneCode) listed.push_back(note);
+  }
+  return json_text(Figures{{"schema", answer.schema},
+                           {"stepcast", stepcast_version()},
+                           notes.figures,
+                           {"warnings", warning_texts(listed)},
+                           {"coded_notes", coded}});
 }
 
 std::string to_csv(const Answer& answer, std::span<const Note> printed) {
   const AnswerNotes notes(answer, printed);
   const auto csv_row = [&](const Datum& row) {
-    const Datum own = row.object()->at("warnings");
-    std::set<std::string> texts;
-    if (own.list() != nullptr)
-      for (const Datum& text : *own.list()) texts.insert(text.exact_text());
+    const std::string& name = row.object()->name;
     std::vector<Note> warnings;
     for (const AnswerNotes::Entry& entry : notes.entries)
-      if (entry.is_general || own.is_absent() || texts.contains(entry.note.text))
+      if (name.empty() ? !notes.is_aside(entry)
+                       : entry.is_general || std::ranges::count(entry.rows, name) > 0)
         warnings.push_back(entry.note);
     return Figures{row, {"warnings", warning_texts(warnings)}};
   };
@@ -140,11 +152,16 @@ Document document_of(const Answer& answer, Detail detail, std::span<const Note> 
   std::set<std::string> codes;
   for (const AnswerNotes::Entry& entry : notes.entries) {
     const auto is_same = [&](const Note& note) { return is_same_note(note, entry.note); };
-    if (!is_warning(entry.note) || document.has_explained(entry.note.code) ||
+    if (!is_warning(entry.note) ||
+        (notes.is_aside(entry) ? detail == Detail::kUsual
+                               : document.has_explained(entry.note.code)) ||
         (detail != Detail::kPage && std::ranges::any_of(printed, is_same)))
       continue;
     const bool is_new = codes.insert(entry.note.code).second;
-    (is_new || entry.is_general ? texts : repeated).push_back(notes.text_with_rows(entry));
+    // The short text of a recommendation is about one row, and needs no names.
+    const bool is_named = answer.chosen_row.empty() || detail != Detail::kUsual;
+    (is_new || entry.is_general ? texts : repeated)
+        .push_back(is_named ? notes.text_with_rows(entry) : entry.note.text);
   }
   texts.insert(texts.end(), repeated.begin(), repeated.end());
   document.insert_warnings(texts);

@@ -19,6 +19,10 @@ struct Answer {
   /// The path of the list whose objects are the rows of the CSV. If it is empty, `figures` is the
   /// only row.
   std::string rows = {};
+  /// The name of the row that the answer recommends, if it has one. The short text then omits the
+  /// warnings of the other rows, JSON names those rows, and Document::explains() does not cover
+  /// them.
+  std::string chosen_row = {};
   /// Returns the text for people. It begins with a title, and leaves the warnings to document_of().
   std::function<Document(Detail)> document;
   /// Renders the document as an HTML page. Only a document with charts needs this.
@@ -29,7 +33,8 @@ struct Answer {
 };
 
 /// Returns the figures with "schema", stepcast's version, "warnings" and "coded_notes". Equal notes
-/// appear once, with the names of their rows. In all three functions, `printed` are the notes that
+/// appear once, with the names of their rows. Of the rows' warnings with one code, "warnings" has
+/// only the first few. In all three functions, `printed` are the notes that
 /// the command has printed while it read its input, of which the warnings count as the answer's.
 std::string to_json(const Answer& answer, std::span<const Note> printed = {});
 
