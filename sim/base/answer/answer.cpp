@@ -136,7 +136,8 @@ std::string to_csv(const Answer& answer, std::span<const Note> printed) {
       if (name.empty() ? !notes.is_aside(entry)
                        : entry.is_general || std::ranges::count(entry.rows, name) > 0)
         warnings.push_back(entry.note);
-    return Figures{row, {"warnings", warning_texts(warnings)}};
+    return Figures{answer.csv_row ? answer.csv_row(*row.object()) : row,
+                   {"warnings", warning_texts(warnings)}};
   };
   const Datum rows = answer.csv_rows       ? answer.csv_rows()
                      : answer.rows.empty() ? std::vector{notes.figures}

@@ -27,6 +27,8 @@ struct Answer {
   std::function<Document(Detail)> document;
   /// Renders the document as an HTML page. Only a document with charts needs this.
   std::function<std::string(const Document&)> page = {};
+  /// Rearranges a row for the CSV, whose columns are otherwise the row's figures.
+  std::function<Figures(const Figures&)> csv_row = {};
   /// Returns the rows of the CSV in place of `rows`, if no list of `figures` has them, such as one
   /// for each training step.
   std::function<std::vector<Figures>()> csv_rows = {};

@@ -1,13 +1,15 @@
 #include "sim/apps/choose/offers/fabric_text.h"
 
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
 #include <algorithm>
+#include <functional>
 #include <map>
 #include <set>
 
 #include "sim/apps/choose/offers/decision_text.h"
 #include "sim/apps/choose/offers/run_pricing.h"
-#include "sim/base/csv/csv_line.h"
-#include "sim/base/json_list.h"
 #include "sim/base/messages/audience.h"
 #include "sim/base/messages/message_json.h"
 #include "sim/base/plain_text.h"
@@ -17,7 +19,7 @@
 #include "sim/base/text/shown_unit.h"
 #include "sim/predict/result/network_notes.h"
 #include "sim/report/answer_parts.h"
-#include "sim/report/facts_report.h"
+#include "sim/report/report_json.h"
 #include "sim/topology/device_labels.h"
 #include "sim/topology/faults.h"
 #include "sim/topology/network_kinds.h"
@@ -53,11 +55,12 @@ std::int64_t unused_gpus(const FabricCandidate& candidate) {
   return candidate.report->num_nodes * topology.node.installed_gpus() - candidate.num_gpus;
 }
 
-std::vector<std::string> notes_of_row(const PricedFabric& fabric) {
-  std::vector<std::string> notes = note_texts(fabric.candidate.notes);
+std::vector<Note> notes_of_row(const PricedFabric& fabric) {
+  std::vector<Note> notes = fabric.candidate.notes;
   if (const std::int64_t unused = unused_gpus(fabric.candidate);
       unused > 0 && fabric.owned_cost > Dollars(0))
-    notes.push_back("whole nodes are paid for, with " + counted(unused, "idle GPU"));
+    notes.push_back(assumption_note(
+        "idle_gpus_paid", "whole nodes are paid for, with " + counted(unused, "idle GPU")));
   return notes;
 }
 
@@ -67,16 +70,18 @@ struct RowTexts {
   std::vector<std::string> texts;
 };
 
-/// Collects the notes that `texts_of` returns for each table row, removes duplicates, and groups
+/// Collects the notes that `notes_of` returns for each table row, removes duplicates, and groups
 /// the notes by the rows to which they apply. The groups are in row order.
-template <typename TextsOf>
-std::vector<RowTexts> grouped_by_rows(const FabricComparison& comparison, TextsOf texts_of) {
+template <typename NotesOf>
+std::vector<RowTexts> grouped_by_rows(Document& document, const FabricComparison& comparison,
+                                      NotesOf notes_of) {
   std::vector<std::string> texts;
   std::map<std::string, std::vector<std::string>> rows_with;
   for (const std::size_t index : comparison.ranking)
-    for (const std::string& text : texts_of(comparison.fabrics[index])) {
-      if (!rows_with.contains(text)) texts.push_back(text);
-      rows_with[text].push_back(std::to_string(fabric_row(comparison, index)));
+    for (const Note& note : std::invoke(notes_of, comparison.fabrics[index])) {
+      document.explains(note.code);
+      if (!rows_with.contains(note.text)) texts.push_back(note.text);
+      rows_with[note.text].push_back(std::to_string(fabric_row(comparison, index)));
     }
   std::vector<RowTexts> groups;
   for (const std::string& text : texts) {
@@ -91,41 +96,63 @@ std::vector<RowTexts> grouped_by_rows(const FabricComparison& comparison, TextsO
 
 /// Joins `sentences` into a paragraph. Unless the output is verbose, keeps only the first `most`
 /// sentences so that it fits on one screen, and states how many were omitted.
-std::string paragraph_of(const Document& document, const std::vector<std::string>& sentences,
+std::string paragraph_of(const Document& document, std::span<const std::string> sentences,
                          std::size_t most) {
-  if (document.shows(Detail::kVerbose)) most = sentences.size();
-  std::string text;
-  for (std::size_t i = 0; i < std::min(most, sentences.size()); ++i)
-    text += (i == 0 ? "" : " ") + sentences[i];
-  if (sentences.size() <= most) return text;
-  return text + or_for_form(" --verbose has " + std::to_string(sentences.size() - most) + " more.");
+  if (document.shows(Detail::kVerbose) || sentences.size() <= most)
+    return fmt::to_string(fmt::join(sentences, " "));
+  return fmt::format("{}{}", fmt::join(sentences.first(most), " "),
+                     or_for_form(fmt::format(" --verbose has {} more.", sentences.size() - most)));
 }
 
 void add_row_notes(Document& document, const FabricComparison& comparison) {
   std::vector<std::string> warnings, notes;
   for (const RowTexts& group : grouped_by_rows(
-           comparison, [](const PricedFabric& fabric) { return note_texts(fabric.gear.warnings); }))
+           document, comparison, [](const PricedFabric& fabric) { return fabric.gear.warnings; }))
     for (const std::string& text : group.texts)
       warnings.push_back(group.rows + kCannotBeBuilt + text);
-  for (const RowTexts& group : grouped_by_rows(comparison, [](const PricedFabric& fabric) {
-         return note_texts(fabric.notes_on_parts);
-       }))
+  for (const RowTexts& group : grouped_by_rows(document, comparison, &PricedFabric::notes_on_parts))
     for (const std::string& text : group.texts) notes.push_back(group.rows + ": " + text);
-  for (const RowTexts& group : grouped_by_rows(comparison, notes_of_row)) {
-    std::string clauses;
-    for (const std::string& text : group.texts) clauses += (clauses.empty() ? "" : "; ") + text;
-    notes.push_back(group.rows + ": " + clauses + ".");
-  }
+  for (const RowTexts& group : grouped_by_rows(document, comparison, notes_of_row))
+    notes.push_back(fmt::format("{}: {}.", group.rows, fmt::join(group.texts, "; ")));
   document.paragraph(paragraph_of(document, warnings, 1));
   document.paragraph(paragraph_of(document, notes, 3));
 }
 
-std::string fabric_remarks(const FabricComparison& comparison, const PricedFabric& fabric) {
-  std::string text = comparison.is_too_slow(fabric) ? "too slow" : "";
-  const auto add = [&](const std::string& remark) { text += (text.empty() ? "" : "; ") + remark; };
-  if (!fabric.gear.warnings.empty()) add("not buildable");
-  for (const std::string& fault : fault_texts(fabric.candidate.topology)) add(fault);
-  return text;
+/// Returns the name of a candidate, unless that is the JSON text of its topology.
+const std::string& short_name(const FabricCandidate& candidate) {
+  return candidate.name.starts_with('{') ? candidate.label : candidate.name;
+}
+
+Figures candidate_figures(const FabricComparison& comparison, std::size_t index) {
+  const PricedFabric& fabric = comparison.fabrics[index];
+  const FabricCandidate& candidate = fabric.candidate;
+  Figures figures = {{"name", candidate.name}, {"label", candidate.label}};
+  if (!candidate.report) return figures.add("refused", candidate.refused);
+  const Report& report = *candidate.report;
+  const Dollars chosen_cost = comparison.fabrics[comparison.chosen].owned_cost;
+  const bool is_owned = fabric.owned_cost > Dollars(0);
+  std::vector<std::string> remarks = fault_texts(candidate.topology);
+  if (!fabric.gear.warnings.empty()) remarks.emplace(remarks.begin(), "not buildable");
+  if (comparison.is_too_slow(fabric)) remarks.emplace(remarks.begin(), "too slow");
+  return figures.add({{"row", fabric_row(comparison, index)},
+                      candidate.scenario ? job_figures(*candidate.scenario, report)
+                                         : Figures{step_time_figures(report), noted(report.notes)},
+                      {"relative_to_fastest", fabric.relative_time},
+                      {"switches", fabric.gear.switches},
+                      {"transceivers", fabric.gear.transceivers},
+                      {"network_price_usd", fabric.network_price},
+                      {"server_price_usd", when(is_owned, fabric.server_price)},
+                      {"owned_cost_per_trillion_tokens_usd", when(is_owned, fabric.owned_cost)},
+                      {"relative_owned_cost",
+                       comparison.cheapest_tokens ? fabric.owned_cost / chosen_cost : Datum()},
+                      {"failed_uplink_slowdown", candidate.failed_uplink},
+                      {"remarks", unless_empty(fmt::to_string(fmt::join(remarks, "; ")))},
+                      {"changes", candidate.changes},
+                      plan_figures(candidate.plan),
+                      row_name(short_name(candidate)),
+                      noted(fabric.gear.warnings),
+                      noted(fabric.notes_on_parts),
+                      noted(notes_of_row(fabric))});
 }
 
 /// Returns whether the table needs a column of server prices. It does if the rows have different
@@ -151,47 +178,41 @@ std::string owned_parts_text(const FabricComparison& comparison) {
          " servers and their electricity";
 }
 
-Table fabric_table(const FabricComparison& comparison) {
+Table fabric_table(const FabricComparison& comparison, const std::vector<FigureColumn>& further) {
   // The number of leading table rows that get a high priority. If the output exceeds one screen,
   // the optional notes are dropped before these rows.
   constexpr std::size_t kRowsBeforeNotes = 5;
   const PricedFabric& chosen = comparison.fabrics[comparison.chosen];
-  const ShownUnit step = unit_of_step(chosen.candidate.report->expected_step_time);
-  Table table{.columns = {"row", text_column("network"), "step", "price"}, .wraps = true};
-  if (shows_servers(comparison))
-    table.columns = {"row", text_column("cluster"), "step", "network", "servers"};
+  const Report& report = *chosen.candidate.report;
+  const bool has_servers = shows_servers(comparison);
+  const auto money = [](double usd) { return money_text(Dollars(usd)); };
+  std::vector<FigureColumn> columns = {
+      {"label", has_servers ? "cluster" : "network"},
+      {"expected_step_time_s", "step",
+       [&](double s) { return unit_of_step(report.expected_step_time).text(s, kFabricDigits); }},
+      {"network_price_usd", has_servers ? "network" : "price", money}};
+  columns.insert(columns.begin() + 2, further.begin(), further.end());
+  if (has_servers) columns.push_back({"server_price_usd", "servers", money});
   if (comparison.cheapest_tokens)
-    table.columns.insert(table.columns.end(),
-                         {"USD/1 T " + chosen.candidate.report->facts->unit, "vs row 1"});
-  if (has_failed_uplinks(comparison)) table.columns.emplace_back("failed uplink");
-  table.columns.push_back(text_column("remarks"));
-  for (const std::size_t index : comparison.ranking) {
-    const PricedFabric& fabric = comparison.fabrics[index];
-    const FabricCandidate& candidate = fabric.candidate;
-    Table::Row& row = table.add_choice(
-        table.rows.size() + 1, &fabric == &chosen,
-        {candidate.label, step.text(candidate.report->expected_step_time.value(), kFabricDigits),
-         money_text(fabric.network_price)});
-    if (shows_servers(comparison)) row.cells.push_back(money_text(fabric.server_price));
-    if (comparison.cheapest_tokens)
-      row.cells.insert(row.cells.end(),
-                       {owned_cost_text(fabric),
-                        signed_percent(shown_excess(fabric.owned_cost, chosen.owned_cost))});
-    if (has_failed_uplinks(comparison))
-      row.cells.push_back(candidate.failed_uplink ? signed_percent(*candidate.failed_uplink - 1)
-                                                  : "-");
-    row.cells.push_back(fabric_remarks(comparison, fabric));
-    row.colour = fabric_colour(comparison, index);
-    if (&fabric != &chosen && index != comparison.fastest)
-      row.need = table.rows.size() <= kRowsBeforeNotes ? Need::kHigh : Need::kMedium;
-  }
-  for (const PricedFabric& fabric : comparison.fabrics)
-    if (!fabric.candidate.report)
-      table.add({"-", fabric.candidate.label, fabric.candidate.refused}).need = Need::kMedium;
-  if (std::ranges::all_of(table.rows,
-                          [](const Table::Row& row) { return row.cells.back().empty(); })) {
-    table.columns.pop_back();
-    for (Table::Row& row : table.rows) row.cells.pop_back();
+    columns.insert(columns.end(),
+                   {{"owned_cost_per_trillion_tokens_usd", "USD/1 T " + report.facts->unit,
+                     [](double usd) { return with_thousands(as_shown(usd, kFabricDigits)); }},
+                    {"owned_cost_per_trillion_tokens_usd", "vs row 1", [&](double usd) {
+                       return signed_percent(shown_excess(Dollars(usd), chosen.owned_cost));
+                     }}});
+  columns.push_back({"failed_uplink_slowdown", "failed uplink",
+                     [](double factor) { return signed_percent(factor - 1); }});
+  std::vector<std::size_t> order = comparison.ranking;
+  for (std::size_t i = 0; i < comparison.fabrics.size(); ++i)
+    if (!comparison.fabrics[i].candidate.report) order.push_back(i);
+  Table table = variant_table(
+      list_of(order, [&](std::size_t i) { return candidate_figures(comparison, i); }), columns, 0);
+  for (std::size_t row = 0; row < comparison.ranking.size(); ++row) {
+    table.rows[row].colour = fabric_colour(comparison, order[row]);
+    if (row == 0 || order[row] == comparison.fastest)
+      table.rows[row].need = Need::kEssential;
+    else if (row < kRowsBeforeNotes)
+      table.rows[row].need = Need::kHigh;
   }
   return table;
 }
@@ -203,9 +224,7 @@ Table fabric_parts_table(const FabricComparison& comparison) {
   for (const std::size_t index : comparison.ranking) {
     const PricedFabric& fabric = comparison.fabrics[index];
     table
-        .add({std::to_string(table.rows.size() + 1),
-              fabric.candidate.name.starts_with('{') ? fabric.candidate.label
-                                                     : fabric.candidate.name,
+        .add({std::to_string(table.rows.size() + 1), short_name(fabric.candidate),
               signed_percent(fabric.relative_time - 1),
               with_thousands(static_cast<double>(fabric.gear.switches)),
               with_thousands(static_cast<double>(fabric.gear.transceivers))})
@@ -262,59 +281,48 @@ std::string price_origins_text(const FabricComparison& comparison) {
   return text + ".";
 }
 
-std::vector<std::string> fabric_notes(const FabricComparison& comparison) {
-  std::vector<std::string> notes;
+std::vector<Note> fabric_notes(const FabricComparison& comparison) {
+  std::vector<Note> notes;
   if (comparison.cheapest_tokens)
-    notes.push_back("The owned cost covers " + owned_parts_text(comparison) +
-                    printed(", over %g years at %g %% interest with %g "
-                            "%% resale and %g %% a year for operation.",
-                            kUsualOwnership.years, 100 * kUsualOwnership.interest,
-                            100 * kUsualOwnership.resale, 100 * kUsualOwnership.operation) +
-                    " NICs and NVLink count as part of the servers.");
+    notes.push_back(assumption_note(
+        "owned_cost_terms",
+        fmt::format("The owned cost covers {}, over {:g} years at {:g} % interest with {:g} % "
+                    "resale and {:g} % a year for operation. NICs and NVLink count as part of the "
+                    "servers.",
+                    owned_parts_text(comparison), kUsualOwnership.years,
+                    100 * kUsualOwnership.interest, 100 * kUsualOwnership.resale,
+                    100 * kUsualOwnership.operation)));
   if (const std::string origins = price_origins_text(comparison); !origins.empty())
-    notes.push_back(origins + " stepcast list parts shows their sources. Put your quotes " +
-                    or_for_form("in the topology's network_hardware.",
-                                "under “Other designs and part prices”."));
-  if (has_lossless_row(comparison))
-    notes.push_back(std::string("For Ethernet, the prediction ") + kLosslessNote + ".");
+    notes.push_back(assumption_note(
+        "price_origins", origins + " stepcast list parts shows their sources. Put your quotes " +
+                             or_for_form("in the topology's network_hardware.",
+                                         "under “Other designs and part prices”.")));
   return notes;
 }
 
-void write_fabric(JsonWriter& json, const FabricComparison& comparison, std::size_t index) {
-  const PricedFabric& fabric = comparison.fabrics[index];
-  const FabricCandidate& candidate = fabric.candidate;
-  json.begin_object();
-  json.member("name", candidate.name);
-  json.member("label", candidate.label);
-  if (!candidate.report) {
-    json.member("refused", candidate.refused);
-    return json.end_object();
-  }
-  json.member("row", fabric_row(comparison, index));
-  json.member("step_time_s", candidate.report->step_time.value());
-  json.member("expected_step_time_s", candidate.report->expected_step_time.value());
-  json.member("relative_to_fastest", fabric.relative_time);
-  json.member("switches", fabric.gear.switches);
-  json.member("transceivers", fabric.gear.transceivers);
-  json.member("network_price_usd", fabric.network_price.value());
-  if (fabric.owned_cost > Dollars(0)) {
-    json.member("server_price_usd", fabric.server_price.value());
-    json.member("owned_cost_per_trillion_tokens_usd", fabric.owned_cost.value());
-  }
-  if (candidate.failed_uplink) json.member("failed_uplink_slowdown", *candidate.failed_uplink);
-  write_list(json, "warnings", note_texts(fabric.gear.warnings));
-  write_coded_notes(json, "coded_notes", fabric.gear.warnings);
-  std::vector<std::string> sentences = notes_of_row(fabric);
-  for (std::string& sentence : sentences) sentence += '.';
-  for (const Note& note : fabric.notes_on_parts) sentences.push_back(note.text);
-  write_list(json, "notes", sentences);
-  write_list(json, "changes", candidate.changes);
-  json.key("plan");
-  write_plan(json, candidate.plan);
-  json.end_object();
-}
-
 }  // namespace
+
+Table variant_table(std::span<const Figures> rows, const std::vector<FigureColumn>& columns,
+                    std::optional<std::size_t> chosen, const std::string& remarks_title) {
+  Table table = table_of(rows, columns);
+  const bool has_remarks = std::ranges::any_of(rows, [](const Figures& row) {
+    return !row.at("remarks").is_absent() || !row.at("refused").is_absent();
+  });
+  table.wraps = true;
+  table.columns.emplace(table.columns.begin(), "row");
+  if (has_remarks) table.columns.push_back(text_column(remarks_title));
+  for (std::size_t i = 0; i < rows.size(); ++i) {
+    Table::Row& row = table.rows[i];
+    const Datum number = rows[i].at("row"), refused = rows[i].at("refused");
+    if (!refused.is_absent()) row.cells.resize(1);
+    row.cells.insert(row.cells.begin(), number.is_absent() ? "-" : number.text());
+    if (has_remarks)
+      row.cells.push_back((refused.is_absent() ? rows[i].at("remarks") : refused).text());
+    row.is_chosen = i == chosen;
+    row.need = row.is_chosen ? Need::kEssential : Need::kMedium;
+  }
+  return table;
+}
 
 std::string owned_cost_text(const PricedFabric& fabric) {
   return with_thousands(as_shown(fabric.owned_cost.value(), kFabricDigits));
@@ -346,12 +354,13 @@ std::size_t fabric_colour(const FabricComparison& comparison, std::size_t index)
              : kSlowFabricColour;
 }
 
-void add_fabrics_answer(Document& document, const FabricComparison& comparison) {
+void add_fabrics_answer(Document& document, const FabricComparison& comparison,
+                        const std::vector<FigureColumn>& further) {
   const PricedFabric& chosen = comparison.fabrics[comparison.chosen];
   const StepFacts& facts = *chosen.candidate.report->facts;
   document.title(fabric_verdict(comparison));
   document.gap();
-  document.table(fabric_table(comparison));
+  document.table(fabric_table(comparison, further));
   document.gap();
   add_row_notes(document, comparison);
   document.paragraph(comparison.cheapest_tokens
@@ -380,7 +389,10 @@ void add_fabrics_answer(Document& document, const FabricComparison& comparison) 
 void add_fabric_details(Document& document, const FabricComparison& comparison) {
   document.table(fabric_parts_table(comparison));
   document.gap();
-  document.list(fabric_notes(comparison));
+  std::vector<std::string> notes = note_texts(fabric_notes(comparison));
+  if (has_lossless_row(comparison))
+    notes.push_back(fmt::format("For Ethernet, the prediction {}.", kLosslessNote));
+  document.list(std::move(notes));
 }
 
 Document fabrics_document(const FabricComparison& comparison, Detail detail) {
@@ -394,46 +406,30 @@ Document fabrics_document(const FabricComparison& comparison, Detail detail) {
   return document;
 }
 
+Figures fabrics_figures(const FabricComparison& comparison, std::span<const Figures> further) {
+  std::vector<Figures> candidates;
+  for (std::size_t i = 0; i < comparison.fabrics.size(); ++i)
+    candidates.push_back(
+        {candidate_figures(comparison, i), further.empty() ? Figures() : further[i]});
+  return {{"within", comparison.within}, {"fastest", comparison.fastest},
+          {"chosen", comparison.chosen}, {"lowest_owned_cost", comparison.cheapest_tokens},
+          {"candidates", candidates},    noted(fabric_notes(comparison))};
+}
+
+Figures fabric_csv_row(const Figures& candidate) {
+  return {{"network", candidate.at("name")},
+          {"chosen", candidate.at("row").number() == 1.0},
+          Figures(candidate)};
+}
+
 std::string fabric_csv(const FabricComparison& comparison) {
-  std::string text = csv_line(
-      {"network", "chosen", "expected_step_time_s", "switches", "transceivers", "network_price_usd",
-       "owned_cost_per_trillion_tokens_usd", "plan", "refused", "server_price_usd", "warnings"});
-  for (const PricedFabric& fabric : comparison.fabrics) {
-    const FabricCandidate& candidate = fabric.candidate;
-    const bool is_chosen = &fabric == &comparison.fabrics[comparison.chosen];
-    std::string warnings;
-    for (const std::string& warning : note_texts(fabric.gear.warnings))
-      warnings += (warnings.empty() ? "" : " ") + warning;
-    if (candidate.report)
-      text += csv_line(
-          {candidate.name, is_chosen ? "true" : "false",
-           number_text(candidate.report->expected_step_time.value(), 9),
-           std::to_string(fabric.gear.switches), std::to_string(fabric.gear.transceivers),
-           number_text(fabric.network_price.value(), 9),
-           fabric.owned_cost > Dollars(0) ? number_text(fabric.owned_cost.value(), 9) : "",
-           to_text(candidate.plan), "",
-           fabric.owned_cost > Dollars(0) ? number_text(fabric.server_price.value(), 9) : "",
-           warnings});
-    else
-      text +=
-          csv_line({candidate.name, "false", "", "", "", "", "", "", candidate.refused, "", ""});
-  }
-  return text;
+  const Figures networks = fabrics_figures(comparison);
+  return csv_text(list_of(*networks.at("candidates").list(),
+                          [](const Datum& row) { return fabric_csv_row(*row.object()); }));
 }
 
 void write_fabrics(JsonWriter& json, const FabricComparison& comparison) {
-  json.key("networks");
-  json.begin_object();
-  json.member("within", comparison.within);
-  json.member("fastest", comparison.fastest);
-  json.member("chosen", comparison.chosen);
-  if (comparison.cheapest_tokens) json.member("lowest_owned_cost", *comparison.cheapest_tokens);
-  write_list(json, "notes", fabric_notes(comparison));
-  json.key("candidates");
-  json.begin_array();
-  for (std::size_t i = 0; i < comparison.fabrics.size(); ++i) write_fabric(json, comparison, i);
-  json.end_array();
-  json.end_object();
+  write_members(json, {{"networks", fabrics_figures(comparison)}});
 }
 
 std::string fabric_json(const FabricComparison& comparison, const std::vector<Note>& warnings) {

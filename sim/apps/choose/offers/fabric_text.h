@@ -1,15 +1,24 @@
-// Formats a comparison of networks as text, CSV or JSON.
+// The text and the figures of a comparison of networks, and the table that it shares with sweeps.
 #pragma once
 
+#include <optional>
+#include <span>
 #include <string>
 #include <vector>
 
 #include "sim/apps/choose/offers/fabric_choice.h"
+#include "sim/base/answer/figures.h"
 #include "sim/base/document/document.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/messages/note.h"
 
 namespace stepcast {
+
+/// Returns the table of a job's variants, with each one's "row", `columns` and "remarks". A variant
+/// that is "refused" has that reason after the first of `columns`. `chosen` is an index of `rows`.
+Table variant_table(std::span<const Figures> rows, const std::vector<FigureColumn>& columns,
+                    std::optional<std::size_t> chosen,
+                    const std::string& remarks_title = "remarks");
 
 /// The text between a network's name and a warning that explains why it cannot be built.
 inline constexpr const char* kCannotBeBuilt = " cannot be built as described. ";
@@ -26,8 +35,9 @@ std::string signed_percent(double fraction);
 std::string fabrics_title(const FabricComparison& comparison);
 
 /// Appends the main result to `document`: the recommendation, the comparison table, the assumptions
-/// and the chart named "networks".
-void add_fabrics_answer(Document& document, const FabricComparison& comparison);
+/// and the chart named "networks". The table has the `further` columns after the step time.
+void add_fabrics_answer(Document& document, const FabricComparison& comparison,
+                        const std::vector<FigureColumn>& further = {});
 /// Appends the details to `document`: each network's hardware counts and parallelism plan, and
 /// notes on how the costs are computed.
 void add_fabric_details(Document& document, const FabricComparison& comparison);
@@ -41,6 +51,12 @@ std::size_t fabric_row(const FabricComparison& comparison, std::size_t index);
 /// fastest (FabricComparison::within), and for all other networks.
 inline constexpr std::size_t kChosenFabricColour = 2, kNearFabricColour = 0, kSlowFabricColour = 7;
 std::size_t fabric_colour(const FabricComparison& comparison, std::size_t index);
+
+/// Returns the object "networks" of an answer, whose "candidates" are rows with their notes. If
+/// `further` is not empty, it has more figures for each of comparison.fabrics.
+Figures fabrics_figures(const FabricComparison& comparison, std::span<const Figures> further = {});
+/// The Answer::csv_row of "networks.candidates". It adds the columns "network" and "chosen".
+Figures fabric_csv_row(const Figures& candidate);
 
 std::string fabric_csv(const FabricComparison& comparison);
 
