@@ -1,7 +1,5 @@
 #include "sim/question/default_plan.h"
 
-#include <utility>
-
 #include "sim/apps/choose/search/caution.h"
 #include "sim/apps/choose/search/simple_plans.h"
 #include "sim/apps/choose/search/training_changes.h"
@@ -35,8 +33,8 @@ bool keeps_usual_settings(const Scenario& scenario) {
 }
 
 void replace_plan(ScenarioSource& source, const Plan& plan) {
-  source = without_plan(std::move(source));
-  source.changes.push_back(plan_setting(plan));
+  source.reset("plan");
+  source.set(Override(plan_setting(plan)));
 }
 
 /// Replaces the risky plan of `usual` if a safe one is nearly as fast.
@@ -59,19 +57,20 @@ void take_safe_plan(ScenarioSource& source, const Scenario& usual, const Scenari
 }  // namespace
 
 ScenarioSource without_plan(ScenarioSource source) {
-  std::erase_if(source.changes, overrides_within("plan"));
+  source.reset("plan");
   return source;
 }
 
-void choose_default_plan(ScenarioSource& source, const Question& question, const Library& library,
-                         Notes& notes) {
+void choose_default_plan(ScenarioSource& source, bool has_runs,
+                         const std::function<void(const std::string&)>& on_work,
+                         const Library& library, Notes& notes) {
   const auto open_scenario = [&] {
-    if (question.on_work) question.on_work("looking for a plan");
+    if (on_work) on_work("looking for a plan");
     return without_plan(source).load_open(library).scenario;
   };
   try {
     const Scenario usual = source.load_open(library).scenario;
-    if (question.measured.empty() && !keeps_usual_settings(usual)) {
+    if (!has_runs && !keeps_usual_settings(usual)) {
       const std::optional<Plan> best = quick_plan(open_scenario());
       source.has_usual_plan = false;
       if (!best) return;
@@ -84,7 +83,7 @@ void choose_default_plan(ScenarioSource& source, const Question& question, const
     }
     const std::string fault = fault_of_plan(usual);
     if (fault.empty()) {
-      if (question.measured.empty() && memory_risk(usual, usual.plan).value_or(1) >= kSafeChance)
+      if (!has_runs && memory_risk(usual, usual.plan).value_or(1) >= kSafeChance)
         take_safe_plan(source, usual, open_scenario(), notes);
       return;
     }

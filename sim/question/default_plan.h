@@ -13,12 +13,13 @@ ScenarioSource without_plan(ScenarioSource source);
 ///
 /// No search is run for fine-tuning outside Megatron-LM, for frameworks like the Hugging Face
 /// Trainer, or for software built on FSDP, because their users typically run the defaults. There is
-/// also no search if the user passed measured runs. In these cases, a default plan that is invalid
-/// or out of memory is replaced with the simplest plan that fits, and a risky one with a safe plan
-/// that is nearly as fast.
+/// also no search if the job `has_runs` that were measured. In these cases, a default plan that is
+/// invalid or out of memory is replaced with the simplest plan that fits, and a risky one with a
+/// safe plan that is nearly as fast.
 ///
 /// If no plan fits, the default plan is kept, so that predicting it reports the problem.
-void choose_default_plan(ScenarioSource& source, const Question& question, const Library& library,
-                         Notes& notes);
+void choose_default_plan(ScenarioSource& source, bool has_runs,
+                         const std::function<void(const std::string&)>& on_work,
+                         const Library& library, Notes& notes);
 
 }  // namespace stepcast

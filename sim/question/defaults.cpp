@@ -10,8 +10,10 @@
 
 #include "sim/apps/choose/search/search_axes.h"
 #include "sim/base/copy_json.h"
+#include "sim/base/named_by.h"
 #include "sim/base/numerics/portable_math.h"
 #include "sim/base/plain_text.h"
+#include "sim/base/text/text_wrap.h"
 #include "sim/base/text_encoding.h"
 #include "sim/base/words.h"
 #include "sim/frameworks/framework_rules.h"
@@ -19,10 +21,9 @@
 #include "sim/model/parts.h"
 #include "sim/model/vision_tower.h"
 #include "sim/plan/rules/composition_rules.h"
-#include "sim/question/assumed_values.h"
-#include "sim/question/rl_question.h"
-#include "sim/question/workload.h"
+#include "sim/scenario/draft/rules.h"
 #include "sim/scenario/references.h"
+#include "sim/scenario/written_out.h"
 
 namespace stepcast {
 namespace {
@@ -38,13 +39,6 @@ constexpr std::int64_t kGpusForAnySize = 8;
 /// The mean text length in tokens that is assumed for choosing the default seq_len, if the user
 /// gives no mean length.
 constexpr std::int64_t kShortText = 128;
-
-/// Returns the number that the overrides in `changes` assign to the field `path`, or 0 if there is
-/// none.
-double real_set(const Changes& changes, const std::string& path) {
-  const std::string text = value_set(changes, path).value_or("");
-  return number_of<double>(text).value_or(0);
-}
 
 std::int64_t power_of_two_below(double number) {
   return static_cast<std::int64_t>(
@@ -89,76 +83,66 @@ bool shards_by_default(const Software& software, const std::string& stack_name) 
          lower_case(stack_name) == "fsdp";
 }
 
-class DefaultsChooser : AssumedValues {
+/// Returns the name or the JSON of the part `key`. Loading rejects the name of a removed part.
+std::string part_name(const Draft& job, const std::string& key) {
+  return job.get(key).value_or("null");
+}
+
+class TrainingDefaults {
  public:
-  DefaultsChooser(const OpenQuestion& question, const Library& library)
-      : AssumedValues(question, library),
-        is_fine_tuning_(changes_adapters(given_) || sets_within(given_, "run.samples") ||
-                        is_dpo()) {}
+  /// The arguments must outlive this object.
+  TrainingDefaults(Draft& job, const Question& question, std::int64_t listed_samples,
+                   const Library& library)
+      : job_(job), question_(question), library_(library), listed_samples_(listed_samples) {}
 
-  QuestionDefaults choose() && {
-    if (question_.accumulation_steps > 0 &&
-        (!question_.scenario.empty() || value_set(question_.flags, "training.global_batch_size")))
-      throw Error(ErrorKind::kUsage,
-                  "--gradient-accumulation-steps sets the global batch size, which a scenario or "
-                  "--global-batch-size has set already; use --global-batch-size alone");
-    if (value_set(question_.flags, "training.batching") && !in_file("training.lengths") &&
-        !sets_within(given_, "training.lengths"))
-      throw Error(ErrorKind::kUsage,
-                  "--packing needs the lengths of the samples; add --mean-length or --lengths");
-    if (question_.scenario.empty()) choose_without_file();
-    choose_for_flags();
-    QuestionDefaults defaults = result();
-    if (shares_sequences_)
-      defaults.note +=
-          "\n  (that batch suits the tokens; these GPUs are more efficient with a larger one)";
-    if (question_.accumulation_steps > 0 && value_set(given_, "training.global_batch_size"))
-      defaults.note +=
-          "\n  (--set training.global_batch_size overrides --gradient-accumulation-steps)";
-    return defaults;
-  }
-
- private:
-  /// Returns whether the user gives `path` one of `values`, which are separated by spaces.
-  bool is_set_to(const std::string& path, std::string_view values) const {
-    return is_listed(value_set(given_, path).value_or(""), values);
-  }
-  bool is_dpo() const {
-    const auto stated = in_file("training.objective");
-    return value_set(given_, "training.objective").value_or(stated ? json_or_text(*stated) : "") ==
-           "dpo";
-  }
-
-  void choose_without_file() {
-    const Model model = named_model();
-    const Topology topology = named_topology();
+  /// Adds the defaults, and returns whether the batch has less than a microbatch per GPU.
+  bool choose() && {
+    const Model model = named_model(job_, library_);
+    const Topology topology = named_topology(job_, library_);
     // For an image or audio model, --samples only sets the length of the run and does not imply
     // fine-tuning. Only LoRA settings do.
-    if (counts_samples(model)) is_fine_tuning_ = changes_adapters(given_);
-    assume("--stack", "stack", usual_stack(model, is_fine_tuning_));
-    stack_ = changed_stack();
-    const std::int64_t gpus = choose_gpus(topology);
+    is_fine_tuning_ =
+        has_adapters() || (!counts_samples(model) && (job_.gives("run.samples") || is_dpo()));
+    job_.assume("stack", usual_stack(model, is_fine_tuning_), "--stack");
+    stack_ = changed_stack(job_, library_);
+    const std::int64_t gpus = choose_gpus(job_, question_, topology);
     if (topology.device.peak_bf16.value() == 0 && topology.device.peak_fp16.value() > 0)
-      assume("--precision", "training.precision", "fp16");
+      job_.assume("training.precision", "fp16", "--precision");
     if (!counts_samples(model)) choose_seq_len(model, choose_images(model));
     const std::int64_t per_gpu = suited_batch(usual_batch_per_gpu(model), gpus, data_set_size());
     if (question_.needs_plan) choose_plan(model, gpus, per_gpu);
     const double tokens = pretraining_tokens(model);
-    if (!question_.open_size && tokens == 0) choose_batch(gpus, per_gpu);
+    if (!question_.has_open_size && tokens == 0) choose_batch(gpus, per_gpu);
     if (tokens > 0)
       choose_batch_for_tokens(tokens, gpus, gpus_of_sequence(model, gpus));
-    else if (question_.open_size)
-      assume("--global-batch-size", "training.global_batch_size",
-             suited_batch(
-                 kGpusForAnySize * std::max(usual_batch_per_gpu(model), kFineTuningSamplesPerGpu),
-                 1, data_set_size()));
-    if (value_set(given_, "run.samples")) assume("--epochs", "run.epochs", 1);
+    else if (question_.has_open_size)
+      job_.assume("training.global_batch_size",
+                  suited_batch(kGpusForAnySize *
+                                   std::max(usual_batch_per_gpu(model), kFineTuningSamplesPerGpu),
+                               1, data_set_size()),
+                  "--global-batch-size");
+    if (job_.is_given("run.samples")) job_.assume("run.epochs", 1, "--epochs");
     if (follows_trl() && is_causal_lm(model)) choose_trl_settings(model);
+    return shares_sequences_;
+  }
+
+ private:
+  /// Returns whether `path` has one of `values`, which are separated by spaces.
+  bool is_set_to(const std::string& path, std::string_view values) const {
+    return is_listed(job_.get(path).value_or(""), values);
+  }
+  /// Returns the number in the field `path`, or 0 if there is none.
+  double real(const std::string& path) const {
+    return number_of<double>(job_.get(path).value_or("")).value_or(0);
+  }
+  bool is_dpo() const { return is_set_to("training.objective", "dpo"); }
+  bool has_adapters() const {
+    return job_.gives("training.adapters") || job_.gives("training.base_weights");
   }
 
   std::int64_t usual_batch_per_gpu(const Model& model) const {
     if (is_fine_tuning_) return kFineTuningSamplesPerGpu;
-    if (!counts_samples(model) || value_set(given_, "plan.micro_batch_size"))
+    if (!counts_samples(model) || job_.is_given("plan.micro_batch_size"))
       return kPretrainingSequencesPerGpu;
     return counted_in(model) == "images" ? kImagesPerGpu : kClipsPerGpu;
   }
@@ -166,10 +150,10 @@ class DefaultsChooser : AssumedValues {
   /// Returns the number of sequences in an epoch, or 0 if the user did not give the size of the
   /// data set.
   double data_set_size() const {
-    double samples = real_set(given_, "run.samples");
-    if (samples == 0 && is_fine_tuning_) samples = static_cast<double>(question_.listed_samples);
+    double samples = real("run.samples");
+    if (samples == 0 && is_fine_tuning_) samples = static_cast<double>(listed_samples_);
     if (!std::isfinite(samples) || samples < 1) return 0;
-    const double mean = real_set(given_, "training.lengths.mean");
+    const double mean = real("training.lengths.mean");
     return packs_samples() && mean > 0 ? samples * std::min(mean / seq_len_, 1.0) : samples;
   }
 
@@ -177,7 +161,7 @@ class DefaultsChooser : AssumedValues {
 
   bool uses_fsdp() const {
     return stack_->software.framework == Framework::kTorchtune ||
-           shards_by_default(stack_->software, value_set(given_, "stack").value_or(""));
+           shards_by_default(stack_->software, job_.get("stack").value_or(""));
   }
 
   bool follows_trl() const {
@@ -188,18 +172,18 @@ class DefaultsChooser : AssumedValues {
   /// is false under DeepSpeed and FSDP1, which create master weights, and for optimizers other than
   /// Adam and SGD, which are modeled only with master weights.
   bool trains_in_bf16() const {
-    const std::string optimizer = value_set(given_, "training.optimizer").value_or("adam");
+    const std::string optimizer = job_.get("training.optimizer").value_or("adam");
     const Traits& traits = stack_->traits;
-    const std::string precision = value_set(changes_, "training.precision").value_or("bf16");
-    return value_set(given_, "training.precision").value_or(precision) == "bf16" && traits.fsdp2 &&
-           !traits.fsdp_keeps_layer_inputs &&
-           number_set(question_.flags, "plan.zero_stage", 3) == 3 &&
+    // A search chooses its plan for the weights that a job has without one.
+    const bool has_partial_zero = job_.count("plan.zero_stage", 3) != 3 && !has_complete_plan(job_);
+    return job_.get("training.precision").value_or("bf16") == "bf16" && traits.fsdp2 &&
+           !traits.fsdp_keeps_layer_inputs && !has_partial_zero &&
            (optimizer.starts_with("adam") || optimizer == "sgd");
   }
 
   /// Returns whether the model's config.json says that its weights are in fp32.
   bool has_fp32_checkpoint() const {
-    const JsonValue file = open_part(*value_set(given_, "model"), library_, &Library::model_file);
+    const JsonValue file = open_part(part_name(job_, "model"), library_, &Library::model_file);
     const auto dtype = file.member(file.member("dtype") ? "dtype" : "torch_dtype");
     return dtype && dtype->as_string() == "float32";
   }
@@ -207,34 +191,31 @@ class DefaultsChooser : AssumedValues {
   /// Adds defaults that match TRL's SFTTrainer and DPOTrainer. It assumes that the model is loaded
   /// with from_pretrained(), which keeps the checkpoint's dtype.
   void choose_trl_settings(const Model& model) {
-    const bool has_adapters = changes_adapters(given_);
     if (!has_fp32_checkpoint()) {
-      if (!has_adapters && trains_in_bf16()) assume_field("training.master_weights", "false");
-    } else if (has_adapters) {
-      assume_field("training.adapters.upcast_frozen", "true");
+      if (!has_adapters() && trains_in_bf16())
+        job_.assume("training.master_weights", "false", "--set");
+    } else if (has_adapters()) {
+      job_.assume("training.adapters.upcast_frozen", "true", "--set");
     }
     // FlashAttention supports only 16-bit dtypes, so for fp32 and tf32 assume that SDPA falls back
     // to its memory-efficient kernel.
     if (is_set_to("training.precision", "fp32 tf32") && stack_->traits.flash_attention &&
-        !is_set_to("stack", "{*") && number_set(given_, "plan.cp", 1) == 1)
-      assume_field("stack.attention", "efficient");
-    if (has_adapters && model.experts.are_used() && !stack_->traits.expert_modules)
-      assume_field("training.adapters.on_experts", "false");
+        !is_set_to("stack", "{*") && job_.count("plan.cp", 1) == 1)
+      job_.assume("stack.attention", "efficient", "--set");
+    if (has_adapters() && model.experts.are_used() && !stack_->traits.expert_modules)
+      job_.assume("training.adapters.on_experts", "false", "--set");
     const bool adapts_head =
-        value_set(given_, "training.adapters.targets").value_or("").find("lm_head") !=
-        std::string::npos;
+        job_.get("training.adapters.targets").value_or("").find("lm_head") != std::string::npos;
     if (!stack_->software.chunked_loss && !adapts_head && !model.logits_bias &&
-        number_set(given_, "plan.tp", 1) == 1 && !is_dpo() && !sets_within(given_, "teacher"))
-      assume_field("training.loss", "chunked_nll");
+        job_.count("plan.tp", 1) == 1 && !is_dpo() && !job_.gives("teacher"))
+      job_.assume("training.loss", "chunked_nll", "--set");
   }
 
   /// Adds the default plan settings that are typical for the stack's framework.
   void choose_plan(const Model& model, std::int64_t gpus, std::int64_t per_gpu) {
-    // If the user passes a plan object with dp, such as one printed by `stepcast search`, treat it
-    // as complete and add no defaults. An option that it omits is meant to be off.
-    if (parse_json_or_text(value_set(given_, "plan").value_or("{}")).member("dp")) return;
-    changes_.emplace_back("plan={}");
-    if (number_set(given_, "plan.tp", 1) > 1) assume("", "plan.sequence_parallel", "true");
+    if (has_complete_plan(job_)) return;
+    job_.set("plan", "{}", ValueOrigin::kDefault);
+    if (job_.count("plan.tp", 1) > 1) job_.assume("plan.sequence_parallel", "true");
     if (!stack_) return;
     const Software& software = stack_->software;
     const Framework framework = software.framework;
@@ -243,18 +224,18 @@ class DefaultsChooser : AssumedValues {
     else if (counts_samples(model))
       choose_plan_for_samples(gpus, per_gpu);
     if (framework == Framework::kTorchtitan)
-      assume("", "plan.zero_stage", 3);
+      job_.assume("plan.zero_stage", 3);
     else if (!is_fine_tuning_ && gpus > 1 && uses_fsdp())
-      assume("--zero-stage", "plan.zero_stage", 3);
+      job_.assume("plan.zero_stage", 3, "--zero-stage");
     if (framework != Framework::kMegatron) return;
-    assume("", "plan.zero_stage", 1);
-    if (value_set(given_, "plan.zero_stage").value_or("1") != "1") return;
-    assume("", "plan.overlap_grad_reduce", "true");
+    job_.assume("plan.zero_stage", 1);
+    if (!is_set_to("plan.zero_stage", "1")) return;
+    job_.assume("plan.overlap_grad_reduce", "true");
     // Megatron-LM overlaps the all-gather only together with the reduction. Sites and ZeRO by
     // tensor rule it out.
-    if (!is_set_to("plan.overlap_grad_reduce", "false null") &&
-        number_set(given_, "plan.sites", 1) == 1 && !stack_->traits.zero_by_tensor)
-      assume("", "plan.overlap_param_gather", "true");
+    if (job_.get("plan.overlap_grad_reduce").value_or("false") != "false" &&
+        job_.count("plan.sites", 1) == 1 && !stack_->traits.zero_by_tensor)
+      job_.assume("plan.overlap_param_gather", "true");
   }
 
   /// Chooses the default plan for an image or audio model. Their training scripts typically use DDP
@@ -262,15 +243,15 @@ class DefaultsChooser : AssumedValues {
   /// samples.
   void choose_plan_for_samples(std::int64_t gpus, std::int64_t per_gpu) {
     constexpr std::int64_t kLargestMicrobatch = 256;
-    const std::int64_t batch = std::max<std::int64_t>(
-        number_set(given_, "training.global_batch_size", per_gpu * gpus) / gpus, 1);
+    const std::int64_t batch =
+        std::max<std::int64_t>(job_.count("training.global_batch_size", per_gpu * gpus) / gpus, 1);
     std::int64_t microbatch = std::min(batch, kLargestMicrobatch);
     while (batch % microbatch != 0) --microbatch;
     // Do not use the large microbatch with pipeline parallelism, which needs several microbatches
     // per step.
-    if (number_set(given_, "plan.pp", 1) == 1) assume("", "plan.micro_batch_size", microbatch);
-    if (gpus > 1 && !uses_fsdp() && number_set(given_, "plan.zero_stage", 0) < 2)
-      assume("", "plan.overlap_grad_reduce", "true");
+    if (job_.count("plan.pp", 1) == 1) job_.assume("plan.micro_batch_size", microbatch);
+    if (gpus > 1 && !uses_fsdp() && job_.count("plan.zero_stage", 0) < 2)
+      job_.assume("plan.overlap_grad_reduce", "true");
   }
 
   void choose_fine_tuning_plan(const Software& software, std::int64_t gpus, std::int64_t per_gpu) {
@@ -279,49 +260,41 @@ class DefaultsChooser : AssumedValues {
     // microbatch size does not divide the per-GPU batch.
     const bool is_single = is_dpo() || packs_samples() ||
                            (question_.accumulation_steps == 0 &&
-                            number_set(given_, "training.global_batch_size", per_gpu * gpus) %
+                            job_.count("training.global_batch_size", per_gpu * gpus) %
                                     (kFineTuningMicrobatch * gpus) !=
                                 0);
-    assume("--mbs", "plan.micro_batch_size", is_single ? 1 : kFineTuningMicrobatch);
-    assume("--recompute", "plan.recompute", "full");
+    job_.assume("plan.micro_batch_size", is_single ? 1 : kFineTuningMicrobatch, "--mbs");
+    job_.assume("plan.recompute", "full", "--recompute");
     if (gpus == 1 || software.framework == Framework::kTorchtitan) return;
     // Default to FSDP for full fine-tuning. LoRA has little optimizer state, so it defaults to DDP
     // unless the software is built on FSDP.
-    const bool shards = uses_fsdp() || (!changes_adapters(given_) &&
-                                        software.memory_options.contains(MemoryOption::kFsdp));
-    const std::int64_t stage = assume("--zero-stage", "plan.zero_stage", shards ? 3 : 0);
-    if (stage == 0 || value_set(given_, "plan.zero_stage") == "0")
-      return assume("", "plan.overlap_grad_reduce", "true");
+    const bool shards =
+        uses_fsdp() || (!has_adapters() && software.memory_options.contains(MemoryOption::kFsdp));
+    const std::int64_t stage = job_.assume("plan.zero_stage", shards ? 3 : 0, "--zero-stage");
+    if (stage == 0 || job_.get("plan.zero_stage") == "0")
+      return job_.assume("plan.overlap_grad_reduce", "true");
     // Default to defer_grad_sync, because the Hugging Face Trainer runs all microbatches but the
     // last under no_sync().
-    //
-    // Skip this if ZeRO-3 was selected only through --set. stepcast suggests such a --set for a job
-    // that runs out of memory, and predicts its effect without this default. A user who follows the
-    // suggestion must get the same result.
-    if (stage == 3 && follows_trl() && stack_->traits.fsdp2 &&
-        value_set(question_.flags, "plan.zero_stage").value_or(shards ? "3" : "0") == "3")
-      assume("", "plan.defer_grad_sync", "true");
+    if (is_set_to("plan.zero_stage", "3") && follows_trl() && stack_->traits.fsdp2)
+      job_.assume("plan.defer_grad_sync", "true");
   }
 
   void choose_batch(std::int64_t gpus, std::int64_t per_gpu) {
-    const std::string mbs = "plan.micro_batch_size";
-    const std::int64_t microbatch = number_set(given_, mbs, number_set(changes_, mbs, 1));
+    const std::int64_t microbatch = job_.count("plan.micro_batch_size", 1);
     std::int64_t batch = (per_gpu + microbatch - 1) / microbatch * microbatch * gpus;
     if (question_.accumulation_steps > 0) {
       std::int64_t replicas = gpus;
       for (const char* degree : {"plan.tp", "plan.pp", "plan.cp"})
-        replicas = std::max<std::int64_t>(replicas / number_set(given_, degree, 1), 1);
+        replicas = std::max<std::int64_t>(replicas / job_.count(degree, 1), 1);
       batch = microbatch * replicas * question_.accumulation_steps;
     }
-    assume("--global-batch-size", "training.global_batch_size", batch);
+    job_.assume("training.global_batch_size", batch, "--global-batch-size");
   }
 
   /// Returns the total number of training tokens if the default batch size should be derived from
   /// it, which is the case for pretraining. Otherwise returns 0.
   double pretraining_tokens(const Model& model) const {
-    double tokens = question_.open_size ? question_.open_size->tokens : 0;
-    if (tokens == 0) tokens = question_.tokens;
-    if (tokens == 0) tokens = real_set(given_, "run.tokens");
+    const double tokens = question_.tokens > 0 ? question_.tokens : real("run.tokens");
     const bool decides = !is_fine_tuning_ && !counts_samples(model) &&
                          question_.accumulation_steps == 0 && tokens >= 1 && std::isfinite(tokens);
     return decides ? tokens : 0;
@@ -330,12 +303,13 @@ class DefaultsChooser : AssumedValues {
   /// Returns how many GPUs share a sequence, or can in a search. Pipeline stages do not count,
   /// since each needs a microbatch to stay busy.
   std::int64_t gpus_of_sequence(const Model& model, std::int64_t gpus) const {
-    const bool is_open = question_.searches_plan && stack_ && is_layer_stack(model) &&
+    const bool searches_plan = !question_.needs_plan || (question_.fits_plan && !has_given_plan_);
+    const bool is_open = searches_plan && stack_ && is_layer_stack(model) &&
                          !is_data_parallel_only(stack_->software.framework) &&
                          !(stack_->software.framework == Framework::kAny && uses_fsdp());
     const auto degree = [&](const char* path, MemoryOption option, std::int64_t open) {
       const bool varies = is_open && stack_->software.memory_options.contains(option);
-      return std::min(number_set(given_, path, varies ? open : 1), gpus);
+      return std::min(job_.count(path, varies ? open : 1), gpus);
     };
     const auto length = static_cast<std::int64_t>(seq_len_);
     const bool searches_cp = is_open && stack_->software.framework == Framework::kMegatron &&
@@ -346,8 +320,8 @@ class DefaultsChooser : AssumedValues {
                std::gcd(std::gcd(model.num_kv_heads, 8), length % 2 == 0 ? length / 2 : 1)) *
         degree("plan.cp", MemoryOption::kContextParallel,
                searches_cp ? power_of_two_below(seq_len_ / kLeastTokensPerCpRank) : 1);
-    const std::int64_t others = std::max<std::int64_t>(
-        gpus / number_set(given_, "plan.dp", 1) / number_set(given_, "plan.pp", 1), 1);
+    const std::int64_t others =
+        std::max<std::int64_t>(gpus / job_.count("plan.dp", 1) / job_.count("plan.pp", 1), 1);
     return std::gcd(sharing, others);
   }
 
@@ -359,7 +333,7 @@ class DefaultsChooser : AssumedValues {
     const double best = 0.58 * exponential(0.571 * natural_log(tokens)) / seq_len_;
     const auto batch = static_cast<std::int64_t>(std::bit_floor(
         static_cast<std::uint64_t>(std::clamp(best * std::numbers::sqrt2, 8.0, 65536.0))));
-    const std::int64_t unit = gpus * number_set(given_, "plan.micro_batch_size", 1);
+    const std::int64_t unit = gpus * job_.count("plan.micro_batch_size", 1);
     // Round the batch size to a multiple of `unit`, which is one microbatch per GPU. If `unit` is
     // not a power of two, round more coarsely, so that the batch size is also divisible by more GPU
     // counts.
@@ -368,78 +342,137 @@ class DefaultsChooser : AssumedValues {
         (std::has_single_bit(static_cast<std::uint64_t>(unit)) ? 1 : kPretrainingSequencesPerGpu);
     const std::int64_t least = unit / std::gcd(gpus, sharing);
     while (multiple > batch && multiple % (2 * least) == 0) multiple /= 2;
-    shares_sequences_ = multiple < unit && !value_set(given_, "training.global_batch_size");
-    assume("--global-batch-size", "training.global_batch_size",
-           std::max<std::int64_t>((batch + multiple / 2) / multiple, 1) * multiple);
+    shares_sequences_ = multiple < unit && !job_.is_given("training.global_batch_size");
+    job_.assume("training.global_batch_size",
+                std::max<std::int64_t>((batch + multiple / 2) / multiple, 1) * multiple,
+                "--global-batch-size");
   }
 
   /// Adds the image defaults for a vision-language model. Returns the number of image tokens per
   /// sample, or 0 if no image defaults apply.
   std::int64_t choose_images(const Model& model) {
-    const bool is_asked = sets_within(given_, "training.images");
-    if (!model.vision || is_set_to("training.images", "null") ||
-        value_set(given_, "training.images.count") == "0" ||
+    const bool is_asked = job_.gives("training.images");
+    if (!model.vision || (job_.is_given("training.images") && !is_asked) ||
+        job_.get("training.images.count") == "0" ||
         !(is_asked || (is_fine_tuning_ && usual_images(model) > 0)))
       return 0;
-    const std::int64_t count =
-        assume("--images", "training.images.count", std::max<std::int64_t>(usual_images(model), 1));
+    const std::int64_t count = job_.assume(
+        "training.images.count", std::max<std::int64_t>(usual_images(model), 1), "--images");
     // Ignore errors in the pixel count or the vision tower here. The scenario parser reports them
     // later.
-    const auto pixels = value_set(given_, "training.images.pixels");
+
     Problems problems;
-    const Model whole =
-        with_images(model,
-                    {.count = 1,
-                     .pixels = std::min<std::int64_t>(
-                         number_set(given_, "training.images.pixels", 0), kMaxPixels)},
-                    problems);
+    const Model whole = with_images(
+        model,
+        {.count = 1,
+         .pixels = std::min<std::int64_t>(job_.count("training.images.pixels", 0), kMaxPixels)},
+        problems);
     if (!problems.empty()) return 0;
     const ImageSize size = image_size_of(whole);
-    if (!pixels && !size.is_fixed)
-      mention("--image-pixels ", "training.images.pixels", std::to_string(size.pixels));
+    if (!size.is_fixed)
+      job_.assume("training.images.pixels", std::to_string(size.pixels), "--image-pixels",
+                  ValueOrigin::kReader);
     return count * size.tokens;
   }
 
   void choose_seq_len(const Model& model, std::int64_t image_tokens) {
     // Leave room for three times the mean text length. With the default standard deviation, fewer
     // than 1 % of the samples are longer.
-    const std::int64_t text = 3 * number_set(given_, "training.lengths.mean", kShortText);
+    const std::int64_t text = 3 * job_.count("training.lengths.mean", kShortText);
     const auto covering =
         static_cast<std::int64_t>(std::bit_ceil(static_cast<std::uint64_t>(image_tokens + text)));
     const std::int64_t usual =
         std::max(is_fine_tuning_ ? kFineTuningSeqLen : kPretrainingSeqLen, covering);
-    seq_len_ = static_cast<double>(
-        assume("--seq-len", "training.seq_len",
-               model.max_positions > 0 ? std::min(model.max_positions, usual) : usual));
+    seq_len_ = static_cast<double>(job_.assume(
+        "training.seq_len", model.max_positions > 0 ? std::min(model.max_positions, usual) : usual,
+        "--seq-len"));
   }
 
-  /// Adds the defaults that fine-tuning flags imply, such as a LoRA rank for --lora. They are not
-  /// added if the user enables the feature with --set instead of its flag.
-  void choose_for_flags() {
-    const Changes& flags = question_.flags;
-    // Add no LoRA dropout for DPO, because TRL's DPOTrainer disables all dropout.
-    if (choose_adapters(16) && !is_dpo())
-      assume("--lora-dropout", "training.adapters.dropout", "0.05");
-    if (!question_.scenario.empty() && sets_within(flags, "training.images") &&
-        !in_file("training.images"))
-      assume("--images", "training.images.count", 1);
-    // The default standard deviation is half of the mean length, as in the Orca Math data set.
-    if (const std::int64_t mean = number_set(flags, "training.lengths.mean", 0); mean > 0)
-      assume("--length-sd", "training.lengths.sd", mean / 2);
-  }
-
-  bool is_fine_tuning_;
+  Draft& job_;
+  const Question& question_;
+  const Library& library_;
+  const std::int64_t listed_samples_;
+  const bool has_given_plan_ = job_.touches("plan");
+  bool is_fine_tuning_ = false;
   bool shares_sequences_ = false;  ///< The default batch has less than a microbatch per GPU.
   double seq_len_ = 1;             ///< the given or assumed sequence length
-  std::optional<Stack> stack_;     ///< set only if the user gave no scenario file
+  std::optional<Stack> stack_;     ///< empty if the overrides of the stack are invalid
 };
+
+void require_consistent_flags(const Draft& job, const Question& question) {
+  if (question.accumulation_steps > 0 && job.has("rl"))
+    throw Error(ErrorKind::kUsage,
+                "--gradient-accumulation-steps does not apply to RL; use --minibatches");
+  if (question.accumulation_steps > 0 &&
+      (!question.scenario.empty() ||
+       job.origin("training.global_batch_size") == ValueOrigin::kFlag))
+    throw Error(ErrorKind::kUsage,
+                "--gradient-accumulation-steps sets the global batch size, which a scenario or "
+                "--global-batch-size has set already; use --global-batch-size alone");
+  if (job.origin("training.batching") == ValueOrigin::kFlag && !job.has("training.lengths") &&
+      !job.has("rl"))
+    throw Error(ErrorKind::kUsage,
+                "--packing needs the lengths of the samples; add --mean-length or --lengths");
+}
+
+/// Notes the defaults of `job` as the flags that give the same values, followed by `remarks`.
+void note_defaults(const Draft& job, const std::string& remarks, Notes& notes) {
+  std::string text = "assuming";
+  MessageFields values;
+  for (const Override& one : job.overrides()) {
+    if (one.option.empty()) continue;
+    const std::string words = one.option + " " + (one.option == "--set" ? one.text() : one.value);
+    const std::size_t column = text.size() - (text.rfind('\n') + 1);
+    text += (column + 1 + words.size() > kTextWidth ? "\n  " : " ") + words;
+    values.push_back({one.path, one.value});
+  }
+  if (values.empty()) text.clear();
+  text += remarks;
+  if (!text.empty()) notes.assume("default_values", std::move(text), std::move(values));
+}
 
 }  // namespace
 
-QuestionDefaults defaults_for(const OpenQuestion& question, const Library& library) {
-  if (kind_of(question.scenario, question.given, library) == WorkloadKind::kRl)
-    return rl_defaults(question, library);
-  return DefaultsChooser(question, library).choose();
+void add_defaults(Draft& job, const Question& question, std::int64_t listed_samples,
+                  const Library& library, Notes& notes) {
+  require_consistent_flags(job, question);
+  std::string remarks;
+  if (question.scenario.empty() && !job.has("rl") &&
+      TrainingDefaults(job, question, listed_samples, library).choose())
+    remarks = "\n  (that batch suits the tokens; these GPUs are more efficient with a larger one)";
+  add_implied_values(job);
+  if (question.scenario.empty() && job.has("rl")) add_rl_defaults(job, question, library);
+  if (listed_samples > 0) job.assume("run.samples", listed_samples);
+  if (question.accumulation_steps > 0 && job.is_given("training.global_batch_size"))
+    remarks += "\n  (--set training.global_batch_size overrides --gradient-accumulation-steps)";
+  note_defaults(job, remarks, notes);
+}
+
+Model named_model(const Draft& job, const Library& library) {
+  return named_by("--model", [&] { return load_model(part_name(job, "model"), library); });
+}
+
+Topology named_topology(const Draft& job, const Library& library) {
+  return named_by("--topology", [&] { return load_topology(part_name(job, "topology"), library); });
+}
+
+std::optional<Stack> changed_stack(const Draft& job, const Library& library) {
+  if (const std::string name = part_name(job, "stack"); !name.starts_with('{'))
+    named_by("--stack", [&] { return load_stack(name, library); });
+  try {
+    return load_stack(part_argument(job, library, "stack"), library);
+  } catch (const Error&) {
+    return std::nullopt;
+  }
+}
+
+std::int64_t choose_gpus(Draft& job, const Question& question, const Topology& topology) {
+  if (question.num_gpus > 0) return question.num_gpus;
+  return job.assume("num_gpus", job.count("topology.node.gpus", topology.node.gpus), "--gpus");
+}
+
+bool has_complete_plan(const Draft& job) {
+  return parse_json_or_text(job.get("plan").value_or("{}")).member("dp").has_value();
 }
 
 }  // namespace stepcast

@@ -1,47 +1,37 @@
-// Chooses defaults for the scenario fields that the user did not set on the command line.
+// The rules that fill the fields which the user has left open in a job without a scenario file.
+// Those that also apply to a file are in sim/scenario/draft/rules.h.
 #pragma once
 
 #include <cstdint>
 #include <optional>
-#include <string>
-#include <vector>
 
-#include "sim/scenario/changes/overrides.h"
-#include "sim/scenario/scenario.h"
+#include "sim/question/question.h"
+#include "sim/scenario/stack.h"
 
 namespace stepcast {
 
-/// Indicates that the GPU count will be chosen by a search, so the default batch size must not
-/// depend on it.
-struct OpenSize {
-  double tokens = 0;  ///< the value of --tokens, or 0 if not given
-};
+/// Adds the defaults to `job`, and a note that lists them as flags. `listed_samples` is the number
+/// of entries in the user's list of sample lengths, or 0. It serves as the size of the data set
+/// but, unlike --samples, does not select the fine-tuning defaults. Throws Error(kUsage) for flags
+/// that contradict each other.
+void add_defaults(Draft& job, const Question& question, std::int64_t listed_samples,
+                  const Library& library, Notes& notes);
 
-struct OpenQuestion {
-  /// The scenario as a name, a path or JSON text. It is empty if the flags alone describe the run.
-  std::string scenario;
-  Changes flags;  ///< the overrides from flags such as --tp
-  Changes given;  ///< `flags`, followed by the values of --set
-  bool needs_plan = false;
-  std::int64_t num_gpus = 0;            ///< if nonzero, overrides num_gpus in `given`
-  std::int64_t accumulation_steps = 0;  ///< --gradient-accumulation-steps, or 0 if not given
-  std::optional<OpenSize> open_size = {};
-  double tokens = 0;  ///< the value of --tokens, or 0 if not given
-  /// The number of entries in the user's list of sample lengths. It serves as the data set size for
-  /// fine-tuning but, unlike --samples, does not by itself select the fine-tuning defaults.
-  std::int64_t listed_samples = 0;
-  bool searches_plan = false;  ///< A search chooses the parallel sizes that are not given.
-};
+/// Adds the defaults of an RL job without a scenario file. They follow verl's examples.
+void add_rl_defaults(Draft& job, const Question& question, const Library& library);
 
-struct QuestionDefaults {
-  Changes changes;            ///< the defaults, to be applied before the user's overrides
-  std::string note;           ///< the defaults as equivalent flags, in lines of text; may be empty
-  MessageFields values = {};  ///< the defaults in `note`, as (field path, value) pairs
-};
+/// These functions load the parts of a job without a file. Their errors name the flag.
+Model named_model(const Draft& job, const Library& library);
+Topology named_topology(const Draft& job, const Library& library);
+/// Loads the stack with the overrides inside it. Returns nothing if those are invalid, which the
+/// scenario's reader reports later.
+std::optional<Stack> changed_stack(const Draft& job, const Library& library);
 
-/// Returns defaults for the scenario fields that the user's arguments (`question`) do not set. If
-/// the user gave a scenario file, the only defaults are those that fine-tuning flags need, such as
-/// the adapter rank for --lora. Throws Error(kUsage) for flags that contradict each other.
-QuestionDefaults defaults_for(const OpenQuestion& question, const Library& library);
+/// Returns the number of GPUs, and assumes one node if nothing gives it.
+std::int64_t choose_gpus(Draft& job, const Question& question, const Topology& topology);
+
+/// Returns whether the user gives the plan as an object with dp, as `stepcast search` prints it.
+/// Such a plan gets no defaults, because an option that it omits is meant to be off.
+bool has_complete_plan(const Draft& job);
 
 }  // namespace stepcast

@@ -22,9 +22,11 @@ RunScenario empty_run_of_job(const std::string& name, const MeasurementContext& 
             " does not say which job ran; name it with its scenario, as in --measured run.json+" +
             name,
         {"--measured"});
-  const ScenarioSource source = context.job->subject_of(name);
-  return {
-      .file = name, .scenario = source.load(context.library), .is_of_job = true, .source = source};
+  const Draft source = context.job->subject_of(name);
+  return {.file = name,
+          .scenario = load_draft(source, context.library),
+          .is_of_job = true,
+          .source = source};
 }
 
 /// Returns whether `log` was written by another framework than that of `job`. This is no

@@ -8,7 +8,6 @@
 #include "sim/apps/fit/calibration/fit.h"
 #include "sim/apps/interop/timings/times_recorder.h"
 #include "sim/apps/judge/verdict/causes/findings.h"
-#include "sim/base/copy_json.h"
 #include "sim/base/file_pieces.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
@@ -82,9 +81,9 @@ void add_plausible_run(const RunScenario& run, const Report& report,
 /// Loads `run` again with the overrides `profiles`, and keeps its measurements.
 void apply_profiles(const Changes& profiles, const Library& library, RunScenario& run) {
   if (profiles.empty()) return;
-  std::ranges::copy(profiles, std::back_inserter(run.source.changes));
+  run.source.set(profiles);
   const Published measured = run.scenario.published;
-  run.scenario = run.source.load(library);
+  run.scenario = load_draft(run.source, library);
   run.scenario.published = measured;
 }
 
@@ -116,7 +115,7 @@ void add_read_run(RunScenario run, const MeasurementContext& context, UserMeasur
   Changes profiles = context.profiles.changes_for(run.scenario);
   // The profiles of a probe folder replace those of the question.
   std::erase_if(profiles, [&](const std::string& change) {
-    return run.is_probe && value_set(run.source.changes, Override(change).path);
+    return run.is_probe && run.source.is_given(Override(change).path);
   });
   apply_profiles(profiles, context.library, run);
   Report report = simulation_of(run, context);
@@ -293,6 +292,16 @@ std::string run_name(const CheckedRun& run, const std::vector<CheckedRun>& runs)
 
 }  // namespace
 
+std::optional<Scenario> AskedJob::scenario() const {
+  try {
+    const Draft job = draft();
+    if (!job.name().empty()) return load_draft(job, library);
+  } catch (const Error&) {
+    // The plan may still be chosen, and the command reports any other error when it loads the job.
+  }
+  return std::nullopt;
+}
+
 bool contradicts_job(const MeasuredRun& run, const Notes& notes) {
   return std::ranges::any_of(notes.warnings(), [&](const Note& note) {
     return note.code == kLogContradictsJob && field_value(note.fields, "file") == run.name;
@@ -310,14 +319,12 @@ void reject_without_runs(std::span<const std::string> paths, std::span<const Not
                       : "--measured reads scenarios, logs, and the folders of runs and probes"));
 }
 
-void UserMeasurements::add_run_stated_by(const ScenarioSource& source,
-                                         const MeasurementContext& context) {
-  const std::string file = source.scenario.starts_with('{') ? "scenario" : source.scenario;
+void UserMeasurements::add_run_stated_by(const Draft& source, const MeasurementContext& context) {
+  const std::string file = source.name().starts_with('{') ? "scenario" : source.name();
   std::vector<CheckedRun> stated;
   try {
     // Published figures teach only if the overrides leave their run as it is.
-    const Changes changes = changes_to_save(source.scenario, context.library, source.changes);
-    Scenario scenario = ScenarioSource{source.scenario, changes}.load(context.library);
+    Scenario scenario = load_draft(draft_to_save(source, context.library), context.library);
     const Published& figures = scenario.published;
     const bool has_peak =
         !figures.out_of_memory && std::max(figures.peak_memory, figures.reserved_memory) > Bytes(0);
@@ -372,7 +379,7 @@ void UserMeasurements::judge_stated_run(const std::string& name,
     add_judged_run(std::move(stated), judged.runs);
 }
 
-void UserMeasurements::drop_runs_held_by(const ScenarioSource& source, const Library& library) {
+void UserMeasurements::drop_runs_held_by(const Draft& source, const Library& library) {
   const std::string stack = part_argument(source, library, "stack");
   if (stack.empty()) return;
   const std::vector<Observation> held = load_stack(stack, library).software.measured_runs;
@@ -440,11 +447,12 @@ StackFit fit_checked_runs(std::span<const std::string> paths, const Library& lib
   Notes notes;
   const MeasurementContext context{.topology = "", .library = library, .notes = notes};
   std::vector<CheckedRun> checked;
-  std::map<std::string, ScenarioSource> sources;
+  std::map<std::string, Draft> sources;
   for (const FitRun& one : found.runs) {
     const std::string& file = one.scenario.file;
-    RunScenario run{.file = file, .scenario = one.scenario, .source = {file, options.changes}};
-    run.source.changes.push_back("stack=" + one.stack);
+    RunScenario run{
+        .file = file, .scenario = one.scenario, .source = {file, library, options.changes}};
+    run.source.set("stack", one.stack);
     sources[file] = run.source;
     try_run({.file = file}, context,
             [&] { add_plausible_run(run, simulation_of(run, context), context, checked); });
@@ -471,22 +479,11 @@ StackFit fit_checked_runs(std::span<const std::string> paths, const Library& lib
     row.costs.fitted_figures.clear();
     JsonWriter costs;
     write_stack_profile(costs, row.costs, kFittedCostsMark + row.id);
-    sources[row.file].changes.push_back("stack.costs=" + costs.text());
+    sources[row.file].set("stack.costs", costs.text());
     row.observation.inputs = stored_inputs(sources[row.file], library);
   }
   std::ranges::copy(notes.all(), std::back_inserter(fit.warnings));
   return fit;
-}
-
-std::string topology_argument(const ScenarioSource& source, const Library& library) {
-  return part_argument(source, library, "topology");
-}
-
-std::string part_argument(const ScenarioSource& source, const Library& library,
-                          std::string_view key) {
-  const std::string text = changed_scenario_text(source.scenario, library, source.changes);
-  const auto part = parse_json(text, source.scenario).root().member(key);
-  return part ? json_or_text(*part) : "";
 }
 
 }  // namespace stepcast

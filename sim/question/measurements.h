@@ -3,12 +3,12 @@
 #pragma once
 
 #include <functional>
+#include <optional>
 #include <span>
 #include <string>
 #include <vector>
 
 #include "sim/apps/judge/verdict/measured_run.h"
-#include "sim/question/asked_job.h"
 #include "sim/question/run_profiles.h"
 
 namespace stepcast {
@@ -26,6 +26,18 @@ inline constexpr std::string_view kUnreadableRun = "unreadable_run",
 /// verdict, but does not show that the job itself has run.
 bool contradicts_job(const MeasuredRun& run, const Notes& notes);
 
+/// The job that the user asks about, as the subject of measurements that do not describe their run.
+struct AskedJob {
+  /// Returns the job, with a plan, of which a typed value or a log is taken to be a run. Throws
+  /// Error(kUsage) if there is no single job.
+  std::function<Draft(const std::string& measurement)> subject_of;
+  std::function<Draft()> draft;  ///< Returns the job as it is now.
+  const Library& library;
+
+  /// Loads draft(), or returns nothing if it has no valid plan yet.
+  std::optional<Scenario> scenario() const;
+};
+
 struct MeasurementContext {
   /// The cluster being predicted, as a name or JSON text, or empty if several clusters are being
   /// compared. A log is assumed to come from this cluster unless a scenario file with the same base
@@ -35,9 +47,9 @@ struct MeasurementContext {
   Notes& notes;
   std::function<void(const std::string& work)> on_work = {};
   UsedProfiles profiles = {};                  ///< those of the question
-  AskedJob* job = nullptr;                     ///< null if the command has no single job
-  std::span<const std::string> readings = {};  ///< Question::measured_as
-  bool shows_verdicts = false;                 ///< Question::shows_verdicts
+  const AskedJob* job = nullptr;               ///< null if the command has no single job
+  std::span<const std::string> readings = {};  ///< the values of --measured-as
+  bool shows_verdicts = false;  ///< The caller shows the verdicts, so they are no notes.
   /// If true, a log that does not describe its run is not taken to be a run of `job`.
   bool needs_descriptions = false;
 };
@@ -51,13 +63,13 @@ struct UserMeasurements {
 
   /// If the scenario `source` includes a measured step time or peak memory, adds that run to `runs`
   /// unless it is already there. An implausible run is skipped with a warning.
-  void add_run_stated_by(const ScenarioSource& source, const MeasurementContext& context);
+  void add_run_stated_by(const Draft& source, const MeasurementContext& context);
   /// If the job's scenario, which is called `name`, has `measured` figures, adds that run to
   /// `judged`.
   void judge_stated_run(const std::string& name, const MeasurementContext& context);
   /// Removes from `runs` the measurements that are already in the stack.measured_runs of `source`,
   /// so that no run is counted twice.
-  void drop_runs_held_by(const ScenarioSource& source, const Library& library);
+  void drop_runs_held_by(const Draft& source, const Library& library);
 };
 
 /// Reads and simulates the measured runs in `paths`. Runs that fail a plausibility check
@@ -77,15 +89,11 @@ StackFit fit_checked_runs(std::span<const std::string> paths, const Library& lib
 [[noreturn]] void reject_without_runs(std::span<const std::string> paths,
                                       std::span<const Note> notes);
 
-/// Returns the topology of the scenario `source`: its name if it is a built-in topology, and
-/// otherwise its JSON text.
-std::string topology_argument(const ScenarioSource& source, const Library& library);
-
-/// Returns the scenario's member `key`, such as "topology", after applying the overrides of
-/// `source`. The result is the name of a shipped file, or JSON text if the member is inline.
-/// Returns "" if there is no such member.
-std::string part_argument(const ScenarioSource& source, const Library& library,
-                          std::string_view key);
+/// Makes the RL job `source` learn from the runs in `paths`. Returns them for their verdicts, with
+/// the run that `source` itself states. A log without response lengths gets the given mean. Throws
+/// Error if a path is neither a step time, a verl log nor a scenario with `rl.measured`.
+MeasuredRuns add_rl_runs(Draft& source, std::span<const std::string> paths,
+                         const MeasurementContext& context);
 
 /// Removes the figures from `run` that the `known` runs hold already, and returns whether any
 /// remain. If `run` repeats a known step time with a larger peak memory, only that peak remains.

@@ -3,7 +3,7 @@
 
 #include <string>
 
-#include "sim/question/notes.h"
+#include "sim/base/messages/notes.h"
 #include "sim/scenario/scenario.h"
 
 namespace stepcast {

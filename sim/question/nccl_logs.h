@@ -4,7 +4,7 @@
 #include <string>
 
 #include "sim/apps/fit/calibration/collective_calibration.h"
-#include "sim/question/notes.h"
+#include "sim/base/messages/notes.h"
 #include "sim/scenario/scenario.h"
 
 namespace stepcast {

@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "sim/question/notes.h"
+#include "sim/base/messages/notes.h"
 #include "sim/scenario/scenario.h"
 
 namespace stepcast {

@@ -1,5 +1,7 @@
 #include "sim/question/question.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <filesystem>
 #include <utility>
@@ -15,13 +17,12 @@
 #include "sim/predict/load/load_scenario.h"
 #include "sim/predict/load/other_releases.h"
 #include "sim/question/default_plan.h"
+#include "sim/question/defaults.h"
 #include "sim/question/judged_runs.h"
 #include "sim/question/measurements.h"
-#include "sim/question/rl_question.h"
 #include "sim/question/user_files.h"
 #include "sim/question/workload.h"
-#include "sim/scenario/changes/stated_run.h"
-#include "sim/scenario/references.h"
+#include "sim/scenario/draft/rules.h"
 #include "sim/scenario/resolve.h"
 #include "sim/scenario/scenario_fields.h"
 #include "sim/scenario/written_out.h"
@@ -41,32 +42,62 @@ std::string scenario_named_after(const std::string& model) {
   return text + R"(, "model": null, "topology": null, "stack": null})";
 }
 
+/// Returns the flags and --set of `question`, laid over its scenario.
+Draft given_draft(const Question& question, const Library& library) {
+  Draft job(question.flags, ValueOrigin::kFlag);
+  job.set(question.sets, ValueOrigin::kSet);
+  if (question.scenario.empty() && (!job.is_given("model") || !job.is_given("topology")))
+    throw Error(ErrorKind::kUsage,
+                "scenario is required: give a shipped name or a file, or --model and --topology, "
+                "as in --model llama3-8b --topology h100");
+  if (is_listed(job.get("training.objective").value_or(""), kRlMethods))
+    throw Error(ErrorKind::kUnsupported, "training.objective: " + std::string(kRlIsNotModeled));
+  require_one_data_set(job, question, library);
+  job.open(question.scenario.empty() ? scenario_named_after(job.get("model").value_or("null"))
+                                     : question.scenario,
+           library);
+  // One epoch is the default, also of a run that has no data set.
+  if (const auto epochs = job.stated("run.epochs"); job.get("run.epochs") == "1" &&
+                                                    !job.gives("run.samples") &&
+                                                    (!epochs || epochs->as_integer() == 1))
+    job.reset("run.epochs");
+  return job;
+}
+
+/// Warns of given lengths of the run that another one takes precedence over.
+void warn_of_other_run_length(const Draft& job, double tokens, Notes& notes) {
+  const bool has_steps = job.is_given("rl.steps") && job.count("rl.steps", 0) > 0;
+  if (tokens == 0 && !has_steps) return;
+  const std::string length = tokens > 0 ? "--tokens" : "rl.steps";
+  for (const std::string path : {"run.tokens", "run.samples", "rl.steps"})
+    if (path != length && job.gives(path) &&
+        number_of<double>(job.get(path).value_or("")) != tokens)
+      notes.leave_out("other_run_length",
+                      path + ", because " + length + " gives the length of the run",
+                      {{"path", path}});
+}
+
 /// If the overrides switch the scenario to a different GPU, removes its price and rental terms,
 /// which were for the original GPU, and adds a warning.
-void drop_rent_of_other_gpu(ScenarioSource& source, const Library& library, Notes& notes) {
-  if (!value_set(source.changes, "topology") && !value_set(source.changes, "topology.device"))
-    return;
-  const JsonValue root =
-      open_own_or_named(source.scenario, library, &Library::scenario_file).root();
-  const auto prices = root.member("prices");
-  if (!prices || !root.member("topology") || value_set(source.changes, "prices")) return;
+void drop_rent_of_other_gpu(Draft& job, const Library& library, Notes& notes) {
   Changes dropped;
-  for (const std::string key : {"price_per_gpu_hour", "terms"})
-    if (prices->member(key) && !value_set(source.changes, "prices." + key))
-      dropped.push_back("prices." + key + "=null");
-  if (dropped.empty()) return;
-  const auto gpu_of = [&](const ScenarioSource& of) {
-    return load_topology(topology_argument(of, library), library).device.name;
+  for (const std::string path : {"prices.price_per_gpu_hour", "prices.terms"})
+    if (job.origin(path) == ValueOrigin::kFile) dropped.push_back(path + "=null");
+  if (dropped.empty() || !job.file().member("topology") ||
+      (!job.is_given("topology") && !job.is_given("topology.device")))
+    return;
+  const auto gpu_of = [&](const Draft& of) {
+    return load_topology(part_argument(of, library, "topology"), library).device.name;
   };
-  const std::string quoted = gpu_of({source.scenario, {}});
-  if (quoted == gpu_of(source)) return;
+  const std::string quoted = gpu_of(Draft(job.name(), library));
+  if (quoted == gpu_of(job)) return;
   // If only the device changes, the topology's rent is that of the original GPU too.
-  if (!value_set(source.changes, "topology"))
+  if (!job.is_given("topology"))
     return notes.warn(
         "prices_of_other_gpu",
         "the scenario's rent and terms are still those of " + quoted + "; --price gives a rent",
         {{"device", quoted}});
-  source.changes.insert(source.changes.end(), dropped.begin(), dropped.end());
+  job.set(dropped);
   notes.leave_out(
       "prices_of_other_gpu",
       "the scenario's rent and terms, which are those of " + quoted + "; --price gives a rent",
@@ -75,147 +106,75 @@ void drop_rent_of_other_gpu(ScenarioSource& source, const Library& library, Note
 
 /// Compares the rent from the scenario's "prices", --set, --price or the user's topology with the
 /// catalog's.
-void check_own_rent(const Question& question, const ScenarioSource& source, const Library& library,
+void check_own_rent(const Question& question, const Draft& job, const Library& library,
                     Notes& notes) {
   try {
-    const auto prices =
-        open_own_or_named(source.as_argument(library), library, &Library::scenario_file)
-            .root()
-            .member("prices");
-    const bool is_stated = prices && prices->member("price_per_gpu_hour");
-    const std::string cluster = topology_argument(source, library);
+    const bool is_stated = job.has("prices.price_per_gpu_hour");
+    const std::string cluster = part_argument(job, library, "topology");
     // A comparison of clusters checks the rents of its topologies as offers.
     if (!is_stated && !(is_path(cluster) && question.needs_plan)) return;
     const Topology topology = load_topology(cluster, library);
     Problems problems;
-    check_rent(is_stated
-                   ? Fields(*prices, problems)
-                         .quantity<DollarsPerHour>("price_per_gpu_hour", DollarsPerHour{}, true)
-                   : topology.price_per_gpu_hour,
-               topology, library, [&](const Note& note) { notes.add(note); });
+    check_rent(
+        is_stated
+            ? Fields(parse_json(part_argument(job, library, "prices"), "prices").root(), problems)
+                  .quantity<DollarsPerHour>("price_per_gpu_hour", DollarsPerHour{}, true)
+            : topology.price_per_gpu_hour,
+        topology, library, [&](const Note& note) { notes.add(note); });
   } catch (const Error&) {  // Loading the scenario reports the error.
   }
 }
 
 /// Warns if a longer sequence length leaves the samples as they are. An import stores samples that
 /// fill the old limit as their mean length.
-void warn_of_kept_lengths(const ScenarioSource& source, const Library& library, Notes& notes) {
-  const std::int64_t limit = number_set(source.changes, "training.seq_len", 0);
-  if (limit == 0 || std::ranges::any_of(source.changes, overrides_within("training.lengths")) ||
-      value_set(source.changes, "training"))
-    return;
-  const JsonValue root =
-      open_own_or_named(source.scenario, library, &Library::scenario_file).root();
-  const auto stated = member_at(root, "training.lengths.mean"),
-             old_limit = member_at(root, "training.seq_len");
-  const auto mean = stated ? stated->as_integer() : std::nullopt;
-  if (mean && old_limit && mean == old_limit->as_integer() && *mean < limit)
+void warn_of_kept_lengths(const Draft& job, Notes& notes) {
+  const auto old_limit = job.stated("training.seq_len");
+  const std::int64_t mean = job.count("training.lengths.mean", 0);
+  if (!job.touches("training.lengths") && old_limit && mean == old_limit->as_integer() &&
+      mean < job.count("training.seq_len", 0))
     notes.warn("samples_keep_length",
                "training.seq_len is only the limit, and the samples keep their " +
-                   std::to_string(*mean) + " tokens; --mean-length changes them",
-               {{"tokens", std::to_string(*mean)}});
-}
-
-/// Returns the value of the field `path` in the question's --set or, if that lacks its section, in
-/// the scenario.
-std::optional<std::string> stated_by(const Question& question, const std::string& path,
-                                     const Library& library) {
-  if (question.scenario.empty() || value_set(question.sets, path.substr(0, path.find('.'))))
-    return value_set(question.sets, path);
-  const auto value = member_at(
-      open_own_or_named(question.scenario, library, &Library::scenario_file).root(), path);
-  return value ? std::optional(json_or_text(*value)) : std::nullopt;
-}
-
-/// Returns the overrides of the flags, and then those of --set. What a flag only implies is omitted
-/// if the flag repeats a value that the job has anyway.
-Changes given_changes(const Question& question, const Library& library) {
-  Changes given = spelled_out(question.flags);
-  // Other schedules than the interleaved one have virtual stages too.
-  if (const auto stages = value_set(given, "plan.virtual_stages");
-      stages && stages == stated_by(question, "plan.virtual_stages", library) &&
-      stated_by(question, "plan.schedule", library))
-    std::erase(given, "plan.schedule=interleaved");
-  std::ranges::move(spelled_out(question.sets), std::back_inserter(given));
-  // An object that is removed and then given a field starts empty.
-  for (auto change = given.begin(); change != given.end(); ++change)
-    if (const Override one(*change);
-        one.value == "null" && sets_within({change + 1, given.end()}, one.path))
-      *change = one.path + "={}";
-  // One epoch is the default, also of a run that has no data set.
-  if (value_set(given, "run.epochs") == "1" && !sets_within(given, "run.samples") &&
-      stated_by(question, "run.epochs", library).value_or("1") == "1")
-    std::erase_if(given, overrides_within("run.epochs"));
-  return given;
-}
-
-bool leaves_plan_open(const Question& question) {
-  const auto sets_plan = overrides_within("plan");
-  return question.needs_plan && question.scenario.empty() && question.accumulation_steps == 0 &&
-         std::ranges::none_of(question.flags, sets_plan) &&
-         std::ranges::none_of(question.sets, sets_plan);
-}
-
-ScenarioSource source_without_runs(const Question& question, const Library& library, Notes& notes) {
-  Changes given = given_changes(question, library);
-  const auto model = value_set(given, "model");
-  if (question.scenario.empty() && (!model || !value_set(given, "topology")))
-    throw Error(ErrorKind::kUsage,
-                "scenario is required: give a shipped name or a file, or --model and --topology, "
-                "as in --model llama3-8b --topology h100");
-  if (is_listed(value_set(given, "training.objective").value_or(""), kRlMethods))
-    throw Error(ErrorKind::kUnsupported, "training.objective: " + std::string(kRlIsNotModeled));
-  const std::string length = question.tokens > 0                    ? "--tokens"
-                             : number_set(given, "rl.steps", 0) > 0 ? "rl.steps"
-                                                                    : "";
-  for (const std::string path : {"run.tokens", "run.samples", "rl.steps"})
-    if (!length.empty() && path != length && sets_within(given, path) &&
-        number_of<double>(value_set(given, path).value_or("")) != question.tokens)
-      notes.leave_out("other_run_length",
-                      path + ", because " + length + " gives the length of the run",
-                      {{"path", path}});
-  const UserFiles files = resolve_user_files(std::move(given), question, library, notes);
-  if (files.changes.empty() && question.accumulation_steps == 0) return {question.scenario, {}};
-  const bool searches_plan =
-      !question.needs_plan || (question.fits_plan && leaves_plan_open(question));
-  auto [all, note, values] =
-      defaults_for({question.scenario, question.flags, files.changes, question.needs_plan,
-                    question.num_gpus, question.accumulation_steps, question.open_size,
-                    question.tokens, number_set(files.defaults, "run.samples", 0), searches_plan},
-                   library);
-  if (!note.empty()) notes.assume("default_values", std::move(note), std::move(values));
-  all.insert(all.end(), files.defaults.begin(), files.defaults.end());
-  all.insert(all.end(), files.changes.begin(), files.changes.end());
-  ScenarioSource source =
-      changed_source(question.scenario.empty() ? scenario_named_after(*model) : question.scenario,
-                     library, std::move(all));
-  if (!question.scenario.empty()) {
-    drop_rent_of_other_gpu(source, library, notes);
-    warn_of_kept_lengths(source, library, notes);
-  }
-  source.checkpoint = files.checkpoint;
-  source.data_set = files.data_set;
-  return source;
+                   std::to_string(mean) + " tokens; --mean-length changes them",
+               {{"tokens", std::to_string(mean)}});
 }
 
 /// Returns whether `question.scenario` is the user's own scenario and contains a measurement.
 /// Shipped scenarios are excluded, because predictions already use their measurements.
-bool states_own_run(const Question& question, const Library& library) {
-  if (question.shows_verdicts &&
-      (sets_within(question.sets, "measured") || sets_within(question.sets, "rl.measured")))
-    return true;
-  const std::string& name = question.scenario;
-  if (name.empty() || shipped_files(library, &Library::scenario_file).contains(name)) return false;
-  const JsonValue root = open_own_or_named(name, library, &Library::scenario_file).root();
-  return root.member("measured") || root.member("published") || member_at(root, "rl.measured");
+bool states_own_run(const Draft& job, const Question& question, const Library& library) {
+  if (question.shows_verdicts && (job.gives("measured") || job.gives("rl.measured"))) return true;
+  const JsonValue file = job.file();
+  return (file.member("measured") || file.member("published") || member_at(file, "rl.measured")) &&
+         !shipped_files(library, &Library::scenario_file).contains(job.name());
+}
+
+/// Returns the job of which a measurement that does not describe its run is taken to be. The flags
+/// of a search describe what to look for, so only its file describes a job that has run.
+Draft job_that_ran(Draft job, const Question& question, const Library& library) {
+  if (!question.needs_plan) return {question.scenario, library};
+  if (question.tokens > 0) job.set(changes_to_tokens(question.tokens));
+  return job;
+}
+
+/// Notes which job of a search `measurement` is a run of. Throws Error(kUsage) if there is none.
+void note_job_of_search(const std::string& measurement, const Question& question, Notes& notes) {
+  if (question.scenario.empty())
+    throw Error(ErrorKind::kUsage,
+                fmt::format("--measured {0} does not say which plan ran, and the flags of a search "
+                            "name none; save the job that ran with `stepcast predict ... -o FILE`, "
+                            "and use --measured FILE+{0}",
+                            measurement),
+                {"--measured"});
+  notes.assume("job_of_run",
+               measurement + ": taken as a run of the scenario as it is written, without the flags",
+               {{"file", measurement}});
 }
 
 /// Makes `source` learn from the question's measured runs, and returns them for their verdicts.
-MeasuredRuns add_training_runs(ScenarioSource& source, const Question& question,
+MeasuredRuns add_training_runs(Draft& source, const Question& question,
                                const MeasurementContext& context) {
-  const bool states_run = states_own_run(question, context.library);
+  const bool states_run = states_own_run(source, question, context.library);
   UserMeasurements measurements = read_user_measurements(question.measured, context);
-  if (states_run) measurements.judge_stated_run(source.scenario, context);
+  if (states_run) measurements.judge_stated_run(source.name(), context);
   if (states_run && question.learns_from_scenario) measurements.add_run_stated_by(source, context);
   if (!measurements.judged.findings.empty() && measurements.judged.runs.empty())
     throw Error(ErrorKind::kInput,
@@ -225,129 +184,118 @@ MeasuredRuns add_training_runs(ScenarioSource& source, const Question& question,
                              "To predict with a log of nccl-tests, make it a network_profile "
                              "with `stepcast calibrate-network`"}});
   if (!measurements.runs.empty()) measurements.drop_runs_held_by(source, context.library);
-  std::ranges::move(measurements.profiles, std::back_inserter(source.changes));
+  source.set(measurements.profiles);
   store_runs(std::move(measurements.runs), source);
   return std::move(measurements.judged);
 }
 
-std::int64_t typed_response_length(const Question& question) {
-  const std::string path = "rl.response_lengths.mean";
-  return number_set(question.sets, path, number_set(question.flags, path, 0));
+/// Returns the warnings of the scenario's `left_out`, or none if the loader will reject that field.
+std::vector<Note> stored_omissions(const Draft& job, const Library& library) {
+  if (!job.has("left_out")) return {};
+  Problems problems;
+  const std::vector<Note> warnings =
+      read_left_out(parse_json_or_text(part_argument(job, library, "left_out")), problems);
+  return problems.all().empty() ? warnings : std::vector<Note>();
 }
 
-/// Returns the warnings of the scenario's `left_out`, or none if the loader will reject that field.
-std::vector<Note> stored_omissions(const ScenarioSource& source, const Library& library) {
-  const bool is_changed = std::ranges::any_of(
-      source.changes, [](const std::string& change) { return change.starts_with("left_out"); });
-  const auto document = open_own_or_named(
-      is_changed ? source.as_argument(library) : source.scenario, library, &Library::scenario_file);
-  Problems problems;
-  const std::vector<Note> warnings = read_left_out(document.root().member("left_out"), problems);
-  return problems.all().empty() ? warnings : std::vector<Note>();
+/// Adds the runs of --measured and the one that the scenario states to `source`, and simulates its
+/// stored runs again if their profiles have changed. If a measurement is taken to be a run of the
+/// job, `choose_plan` is called first.
+void add_runs(ScenarioSource& source, const Question& question, const std::vector<Note>& omissions,
+              const std::function<void()>& choose_plan, const Library& library, Notes& notes) {
+  const StoredRunOptions stored{!question.measured.empty(), question.has_several_clusters,
+                                question.compared_topologies};
+  update_stored_runs(source, stored, library, notes);
+  if (question.measured.empty() && !((question.learns_from_scenario || question.shows_verdicts) &&
+                                     states_own_run(source, question, library)))
+    return;
+  const AskedJob job{.subject_of =
+                         [&](const std::string& measurement) {
+                           if (!question.needs_plan)
+                             note_job_of_search(measurement, question, notes);
+                           choose_plan();
+                           return job_that_ran(source, question, library);
+                         },
+                     .draft = [&] { return job_that_ran(source, question, library); },
+                     .library = library};
+  // Only the runs of --measured need the topology. Reading it would report just the first error of
+  // an invalid scenario.
+  const std::string topology = question.has_several_clusters || question.measured.empty()
+                                   ? ""
+                                   : part_argument(source, library, "topology");
+  std::vector<std::string> readings = question.measured_as;
+  const bool needs_descriptions = std::erase(readings, "described") > 0;
+  const MeasurementContext context{
+      topology,
+      library,
+      notes,
+      question.on_work,
+      topology.empty() ? UsedProfiles() : used_profiles(source, library),
+      &job,
+      readings,
+      question.shows_verdicts,
+      needs_descriptions};
+  MeasuredRuns judged = source.has("rl") ? add_rl_runs(source, question.measured, context)
+                                         : add_training_runs(source, question, context);
+  // A probe folder can bring new profiles, and a run can name some that the question lacks.
+  if (!topology.empty() || !question.compared_topologies.empty())
+    update_stored_runs(source, stored, library, notes);
+  // A log that describes its own run lacks the environment that the job's script sets.
+  for (MeasuredRun& run : judged.runs)
+    for (const Note& omission : omissions)
+      if (run.is_of_job) run.scenario.add_input_warning(omission);
+  if (!question.shows_verdicts) note_verdicts(judged, notes);
+  if (!judged.runs.empty()) source.measured = std::make_shared<MeasuredRuns>(std::move(judged));
 }
 
 }  // namespace
 
-ScenarioSource changed_source(const std::string& scenario, const Library& library,
-                              Changes changes) {
-  if (changes.empty()) return {scenario, {}};
-  const JsonValue root = open_own_or_named(scenario, library, &Library::scenario_file).root();
-  // In an RL scenario, rl.steps takes precedence over the run's length, and rl.token_budget over
-  // plan.micro_batch_size. They must be cleared for the user's override to take effect. A search
-  // writes the microbatch size into its plan even if the budget decides.
-  const bool is_found_plan = value_set(changes, "plan.dp") && !overrides_any(changes, "plan.dp");
-  for (const auto& [path, stronger] : {std::pair{"run.samples", std::string("rl.steps")},
-                                       {"run.tokens", "rl.steps"},
-                                       {"plan.micro_batch_size", "rl.token_budget"}})
-    if ((is_found_plan ? overrides_any(changes, path) : sets_within(changes, path)) &&
-        !value_set(changes, stronger) && member_at(root, stronger))
-      changes.push_back(stronger + "=null");
-  changes = without_restated_run(spelled_out(std::move(changes)), root, library);
-  // Without a scenario, the number of GPUs may be a default, which must not change a given plan.
-  const bool has_outdated_dp =
-      (value_set(changes, "plan") ? sets_within(changes, "plan.dp")
-                                  : member_at(root, "plan.dp").has_value()) &&
-      (overrides_any(changes, "plan.tp plan.pp plan.cp") ||
-       (overrides_any(changes, "num_gpus") && root.member("plan")));
-  const bool has_gpus =
-      value_set(changes, "num_gpus").value_or(root.member("num_gpus") ? "" : "null") != "null";
-  if (has_outdated_dp && has_gpus && !overrides_any(changes, "plan.dp"))
-    changes.emplace_back("plan.dp=null");
-  return {scenario, std::move(changes)};
-}
-
 Scenario ScenarioSource::load(const Library& library) const {
-  Scenario loaded = load_with_imported_keys(scenario, library, changes);
+  Scenario loaded = load_with_imported_keys(name(), library, changes());
   for (const Note& warning : notes.warnings()) loaded.add_input_warning(warning);
   return loaded;
 }
 
 OpenScenario ScenarioSource::load_open(const Library& library, std::int64_t num_gpus) const {
-  OpenScenario open = load_changed_open_scenario(scenario, library, changes, num_gpus);
+  OpenScenario open = load_changed_open_scenario(name(), library, changes(), num_gpus);
   for (const Note& warning : notes.warnings()) open.scenario.add_input_warning(warning);
   return open;
 }
 
 RlScenario ScenarioSource::load_rl(const Library& library) const {
-  RlScenario loaded = load_rl_scenario(scenario, library, changes);
+  RlScenario loaded = load_rl_scenario(name(), library, changes());
   for (const Note& warning : notes.warnings()) loaded.trainer.add_input_warning(warning);
   return loaded;
 }
 
-bool ScenarioSource::is_rl(const Library& library) const {
-  return kind_of(scenario, changes, library) == WorkloadKind::kRl;
-}
-
-std::string ScenarioSource::as_argument(const Library& library) const {
-  return changes.empty() ? scenario : changed_scenario_text(scenario, library, changes);
-}
-
 ScenarioSource resolve(const Question& question, const Library& library) {
   Notes notes(question.on_note);
-  ScenarioSource source = source_without_runs(question, library, notes);
-  source.has_usual_plan = leaves_plan_open(question) && !source.is_rl(library);
+  ScenarioSource source{given_draft(question, library)};
+  source.has_usual_plan = question.needs_plan && question.scenario.empty() &&
+                          question.accumulation_steps == 0 && !source.touches("plan") &&
+                          !source.has("rl");
+  warn_of_other_run_length(source, question.tokens, notes);
+  const std::int64_t listed_samples = resolve_user_files(source, question, library, notes);
+  add_defaults(source, question, listed_samples, library, notes);
+  clear_conflicts(source, library);
+  drop_rent_of_other_gpu(source, library, notes);
+  warn_of_kept_lengths(source, notes);
   const std::vector<Note> omissions =
       question.scenario.empty() ? std::vector<Note>() : stored_omissions(source, library);
   for (const Note& omission : omissions) notes.add(omission);
   if (!question.has_several_clusters) check_own_rent(question, source, library, notes);
-  update_stored_runs(source, question, library, notes);
-  AskedJob job(source, question, library, notes);
-  if (!question.measured.empty() || ((question.learns_from_scenario || question.shows_verdicts) &&
-                                     states_own_run(question, library))) {
-    // Only the runs of --measured need the topology. Reading it would report just the first error
-    // of an invalid scenario.
-    const std::string topology = question.has_several_clusters || question.measured.empty()
-                                     ? ""
-                                     : topology_argument(source, library);
-    std::vector<std::string> readings = question.measured_as;
-    const bool needs_descriptions = std::erase(readings, "described") > 0;
-    const MeasurementContext context{
-        topology,
-        library,
-        notes,
-        question.on_work,
-        topology.empty() ? UsedProfiles() : used_profiles(source, library),
-        &job,
-        readings,
-        question.shows_verdicts,
-        needs_descriptions};
-    MeasuredRuns judged = source.is_rl(library) ? add_rl_runs(source, question.measured, context,
-                                                              typed_response_length(question))
-                                                : add_training_runs(source, question, context);
-    // A probe folder can bring new profiles, and a run can name some that the question lacks.
-    if (!topology.empty() || !question.compared_topologies.empty())
-      update_stored_runs(source, question, library, notes);
-    // A log that describes its own run lacks the environment that the job's script sets.
-    for (MeasuredRun& run : judged.runs)
-      for (const Note& omission : omissions)
-        if (run.is_of_job) run.scenario.add_input_warning(omission);
-    if (!question.shows_verdicts) note_verdicts(judged, notes);
-    if (!judged.runs.empty()) source.measured = std::make_shared<MeasuredRuns>(std::move(judged));
-  }
-  if (source.has_usual_plan && question.fits_plan && !job.has_chosen_plan())
-    choose_default_plan(source, question, library, notes);
+
+  // A job whose run was measured has the plan that it would have without measurements.
+  bool lacks_plan = source.has_usual_plan && question.fits_plan;
+  const auto choose_plan = [&](bool has_runs) {
+    if (std::exchange(lacks_plan, false))
+      choose_default_plan(source, has_runs, question.on_work, library, notes);
+  };
+  add_runs(
+      source, question, omissions, [&] { choose_plan(false); }, library, notes);
+  choose_plan(!question.measured.empty());
   if (question.needs_plan && !question.scenario.empty())
-    if (auto warning = release_warning(source.scenario, library, source.changes))
+    if (auto warning = release_warning(source.name(), library, source.changes()))
       notes.add(std::move(*warning));
   source.notes = std::move(notes).without_listener();
   return source;

@@ -12,12 +12,12 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
-#include <optional>
 #include <string>
 #include <vector>
 
-#include "sim/question/defaults.h"
-#include "sim/question/notes.h"
+#include "sim/base/messages/notes.h"
+#include "sim/scenario/draft/draft.h"
+#include "sim/scenario/scenario.h"
 
 namespace stepcast {
 
@@ -34,16 +34,15 @@ struct Question {
   /// The scenario as a name, a path or JSON text. It is empty if `flags` and `sets` alone describe
   /// the run.
   std::string scenario = {};
-  /// The overrides from named flags, such as "training.base_weights=nf4_double" for --qlora. Unlike
-  /// `sets`, they also select related defaults, such as the LoRA rank.
-  Changes flags = {};
-  Changes sets = {};                       ///< the values of --set, applied after `flags`
+  /// Values such as "plan.tp=4", of flags and of --set. Both mean the same, but `sets` come last.
+  Changes flags = {}, sets = {};
   std::vector<std::string> measured = {};  ///< the files and values given with --measured
   std::string tokenizer = {};
   bool needs_plan = true;               ///< false for a search, which chooses the plan
   std::int64_t num_gpus = 0;            ///< if nonzero, overrides num_gpus in `flags` and `sets`
   std::int64_t accumulation_steps = 0;  ///< --gradient-accumulation-steps, or 0 if not given
-  std::optional<OpenSize> open_size = {};
+  /// True if a search will choose the GPU count, so the default batch size must not depend on it.
+  bool has_open_size = false;
   /// True if several clusters are being compared. The topology in the overrides is then only the
   /// first of them.
   bool has_several_clusters = false;
@@ -69,11 +68,9 @@ struct Question {
   std::vector<std::string> compared_topologies = {};
 };
 
-/// A scenario's name, path or JSON text, and the changes to apply to it (scenario/written_out.h).
-struct ScenarioSource {
-  std::string scenario;
-  Changes changes;
-  /// The Hugging Face model name and the data set path, as the user gave them. `changes` holds what
+/// The draft of a job that resolve() has completed, with what it has learned on the way.
+struct ScenarioSource : Draft {
+  /// The Hugging Face model name and the data set path, as the user gave them. The draft holds what
   /// they resolved to instead: the model's description and the data set's sample lengths.
   std::string checkpoint = {}, data_set = {};
   Notes notes{};
@@ -86,27 +83,15 @@ struct ScenarioSource {
 
   bool has_searched_plan = false;  ///< A short search has chosen the plan.
 
-  /// These functions load the scenario with `changes` applied, and attach the warnings from
-  /// `notes`. They throw the errors of load_scenario().
+  /// These functions load the scenario, and attach the warnings from `notes`. They throw the errors
+  /// of load_scenario(). A job that has the field "rl" needs load_rl() (rl/rl_prediction.h).
   Scenario load(const Library& library) const;
   OpenScenario load_open(const Library& library, std::int64_t num_gpus = 0) const;
   RlScenario load_rl(const Library& library) const;
-  /// Returns whether this is a reinforcement learning scenario, which has an `rl` field and must be
-  /// loaded with load_rl() (rl/rl_prediction.h).
-  bool is_rl(const Library& library) const;
-  /// Returns the scenario as a single command-line argument: its JSON text with the changes applied
-  /// or, if there are none, the argument as it was given.
-  std::string as_argument(const Library& library) const;
 };
 
-/// Resolves `question` to a scenario and its overrides. Throws Error(kUsage) if `question` has no
+/// Writes `question` into a draft, and completes it. Throws Error(kUsage) if `question` has no
 /// scenario and lacks a model or a topology. Also throws if an input file is invalid.
 ScenarioSource resolve(const Question& question, const Library& library);
-
-/// Combines `scenario` and `changes` into a ScenarioSource, and clears fields that would conflict
-/// with the changes. If they set num_gpus, tp, pp or cp but not dp, plan.dp is cleared so that it
-/// is derived again. RL fields that would take precedence over a change, such as `rl.steps`, are
-/// also cleared. Changes that only repeat a measured run are dropped.
-ScenarioSource changed_source(const std::string& scenario, const Library& library, Changes changes);
 
 }  // namespace stepcast

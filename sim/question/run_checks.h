@@ -6,8 +6,8 @@
 #include <string>
 #include <vector>
 
+#include "sim/base/messages/notes.h"
 #include "sim/predict/result/step_report.h"
-#include "sim/question/notes.h"
 #include "sim/question/run_scenario.h"
 
 namespace stepcast {

@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "sim/question/notes.h"
+#include "sim/base/messages/notes.h"
 
 namespace stepcast {
 

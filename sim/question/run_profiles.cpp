@@ -1,14 +1,17 @@
 #include "sim/question/run_profiles.h"
 
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
 #include <algorithm>
 #include <cmath>
 
+#include "sim/apps/interop/importers/own_keys.h"
 #include "sim/apps/rl/rl/rl_prediction.h"
 #include "sim/base/copy_json.h"
 #include "sim/base/fingerprint.h"
 #include "sim/base/plain_text.h"
 #include "sim/predict/facts.h"
-#include "sim/question/measurements.h"
 #include "sim/scenario/references.h"
 #include "sim/scenario/resolve.h"
 #include "sim/scenario/written_out.h"
@@ -74,20 +77,20 @@ void warn_of_kept_run(const std::string& name, const Error& error, Notes& notes)
 
 /// Returns the scenario in `stored` (stored_inputs()) with the profiles `asked`, or nothing if it
 /// has them already. Throws Error if the scenario is missing.
-std::optional<ScenarioSource> source_with_profiles(const std::string& stored, bool uses_network,
-                                                   const UsedProfiles& asked,
-                                                   const Library& library) {
+std::optional<Draft> source_with_profiles(const std::string& stored, bool uses_network,
+                                          const UsedProfiles& asked, const Library& library) {
   const JsonValue inputs = parse_json(stored.empty() ? "{}" : stored, "inputs").root();
   const bool has_other_network =
       uses_network && text_at_path(inputs, "network_hash") != asked.network.hash;
   if (!has_other_network && text_at_path(inputs, "device_hash") == asked.device.hash) return {};
-  ScenarioSource source{text_at_path(inputs, "scenario"), {}};
-  if (!source.scenario.starts_with('{'))
+  const std::string scenario = text_at_path(inputs, "scenario");
+  if (!scenario.starts_with('{'))
     throw Error(ErrorKind::kInput, "only its ratio to an earlier simulation is stored");
   if (library.confined)
     throw Error(ErrorKind::kInput, "its scenario could name files outside its folder");
-  if (!asked.device.hash.empty()) source.changes.push_back("device_profile=" + asked.device.json);
-  if (has_other_network) source.changes.push_back("network_profile=" + asked.network.json);
+  Draft source(scenario, library);
+  if (!asked.device.hash.empty()) source.set("device_profile", asked.device.json);
+  if (has_other_network) source.set("network_profile", asked.network.json);
   return source;
 }
 
@@ -100,7 +103,7 @@ bool follow_profiles(Observation& run, const UsedProfiles& asked, const Library&
       run.inputs, run.regime.cluster == asked.cluster && run.regime.gpus > 1, asked, library);
   if (!source) return false;
   if (run.tokens_per_gpu_s == 0) throw Error(ErrorKind::kInput, "its throughput is not stored");
-  const Scenario scenario = source->load(library);
+  const Scenario scenario = load_draft(*source, library);
   const Report report = predict(scenario).report;
   const Seconds measured(report.facts->tokens / (run.tokens_per_gpu_s * run.regime.gpus));
   const double ratio = measured / report.step_time;
@@ -116,14 +119,14 @@ bool follow_profiles(Observation& run, const UsedProfiles& asked, const Library&
 
 /// Returns the profiles of the compared clusters, or else of the cluster of `source`. A comparison
 /// ends with an entry without a GPU, which stands for the shipped profiles of all other GPUs.
-std::vector<UsedProfiles> asked_profiles(const ScenarioSource& source, const Question& question,
+std::vector<UsedProfiles> asked_profiles(const Draft& source, const StoredRunOptions& options,
                                          const Library& library) {
-  if (!question.has_several_clusters && question.compared_topologies.empty())
+  if (!options.has_several_clusters && options.compared_topologies.empty())
     return {used_profiles(source, library)};
   std::vector<UsedProfiles> compared;
-  for (const std::string& topology : question.compared_topologies) {
-    ScenarioSource moved = source;
-    moved.changes.push_back("topology=" + topology);
+  for (const std::string& topology : options.compared_topologies) {
+    Draft moved = source;
+    moved.set("topology", topology);
     compared.push_back(used_profiles(moved, library));
   }
   compared.emplace_back();
@@ -149,14 +152,14 @@ UsedProfiles profiles_among(std::vector<UsedProfiles> compared, const std::strin
   return first;
 }
 
-void update_rl_runs(ScenarioSource& source, const Question& question, const Library& library,
+void update_rl_runs(Draft& source, const StoredRunOptions& options, const Library& library,
                     Notes& notes) {
   // The runs of --measured will replace those of the scenario.
-  if (!question.measured.empty() && !value_set(source.changes, "rl.observations")) return;
-  const std::string text = changed_scenario_text(source.scenario, library, source.changes);
+  if (options.has_new_runs && !source.is_given("rl.observations")) return;
+  const std::string text = scenario_text(source, library);
   const auto stored = member_at(parse_json(text, "scenario").root(), "rl.observations");
   if (!stored) return;
-  const std::vector<UsedProfiles> profiles = asked_profiles(source, question, library);
+  const std::vector<UsedProfiles> profiles = asked_profiles(source, options, library);
   std::vector<std::string> runs;
   bool has_changed = false;
   for (const JsonValue& run : stored->elements()) {
@@ -169,7 +172,7 @@ void update_rl_runs(ScenarioSource& source, const Question& question, const Libr
       const auto again = source_with_profiles(
           text_at_path(run, "inputs"), cluster.empty() || cluster == asked.cluster, asked, library);
       if (!again) continue;
-      const RlScenario job = again->load_rl(library);
+      const RlScenario job = load_rl_draft(*again, library);
       if (job.rl.measured.step_time == Seconds(0))
         throw Error(ErrorKind::kInput, "its step time is not stored");
       runs.back() = stored_rl_run(
@@ -184,6 +187,14 @@ void update_rl_runs(ScenarioSource& source, const Question& question, const Libr
 
 }  // namespace
 
+Scenario load_draft(const Draft& job, const Library& library) {
+  return load_with_imported_keys(job.name(), library, job.changes());
+}
+
+RlScenario load_rl_draft(const Draft& job, const Library& library) {
+  return load_rl_scenario(job.name(), library, job.changes());
+}
+
 Changes UsedProfiles::changes_for(const Scenario& run) const {
   Changes changes;
   if (run.topology.device.name != gpu) return changes;
@@ -194,10 +205,9 @@ Changes UsedProfiles::changes_for(const Scenario& run) const {
   return changes;
 }
 
-UsedProfiles used_profiles(const ScenarioSource& source, const Library& library) {
-  const JsonValue root =
-      parse_json(write_out(source.scenario, library, source.changes).text, "scenario").root();
-  const Topology topology = load_topology(topology_argument(source, library), library);
+UsedProfiles used_profiles(const Draft& source, const Library& library) {
+  const JsonValue root = parse_json(write_out(source, library).text, "scenario").root();
+  const Topology topology = load_topology(part_argument(source, library, "topology"), library);
   const std::string optional = text_at_path(root, "optional_device_profile");
   const bool uses_optional =
       !optional.empty() && !root.member("device_profile") &&
@@ -208,9 +218,9 @@ UsedProfiles used_profiles(const ScenarioSource& source, const Library& library)
           used_profile(root, "network_profile", &Library::network_profile_file, library)};
 }
 
-std::string stored_inputs(const ScenarioSource& source, const Library& library) {
+std::string stored_inputs(const Draft& source, const Library& library) {
   const UsedProfiles profiles = used_profiles(source, library);
-  const std::string text = changed_scenario_text(source.scenario, library, source.changes);
+  const std::string text = scenario_text(source, library);
   JsonWriter json(JsonWriter::Layout::kOneLine);
   json.begin_object();
   json.member("device_hash", profiles.device.hash);
@@ -228,8 +238,7 @@ UsedProfiles used_device_profile(const std::string& gpu, const std::string& file
   return {gpu, "", used_profile(root, "device_profile", &Library::device_profile_file, library)};
 }
 
-std::string stored_rl_run(const RlObservation& run, const ScenarioSource& source,
-                          const Library& library) {
+std::string stored_rl_run(const RlObservation& run, const Draft& source, const Library& library) {
   const JsonValue ratios = parse_json(observations_json({run}), "run").root().elements().front();
   JsonWriter json(JsonWriter::Layout::kOneLine);
   json.begin_object();
@@ -244,30 +253,28 @@ std::string stored_rl_run(const RlObservation& run, const ScenarioSource& source
   return json.text();
 }
 
-void store_rl_runs(const std::vector<std::string>& runs, ScenarioSource& source) {
-  std::string list;
-  for (const std::string& run : runs) list += (list.empty() ? "" : ",") + run;
-  source.changes.push_back("rl.observations=[" + list + "]");
+void store_rl_runs(const std::vector<std::string>& runs, Draft& source) {
+  source.set("rl.observations", fmt::format("[{}]", fmt::join(runs, ",")));
 }
 
-void store_runs(std::vector<Observation> runs, ScenarioSource& source) {
+void store_runs(std::vector<Observation> runs, Draft& source) {
   if (runs.empty()) return;
   const std::string path = "stack.measured_runs";
-  if (const auto earlier = value_set(source.changes, path); earlier && earlier != "null")
+  if (const auto earlier = source.get(path); earlier && source.is_given(path))
     std::ranges::move(parse_observations(*earlier), std::inserter(runs, runs.begin()));
-  source.changes.push_back(path + "=" + to_json(runs));
+  source.set(path, to_json(runs));
 }
 
-void update_stored_runs(ScenarioSource& source, const Question& question, const Library& library,
+void update_stored_runs(Draft& source, const StoredRunOptions& options, const Library& library,
                         Notes& notes) {
   Stack stack;
   std::vector<UsedProfiles> asked;
   try {
-    if (source.is_rl(library)) update_rl_runs(source, question, library, notes);
+    if (source.has("rl")) update_rl_runs(source, options, library, notes);
     const std::string argument = part_argument(source, library, "stack");
     stack = load_stack(argument, library);
     if (stack.software.measured_runs.empty() && !stack.software.is_calibrated) return;
-    asked = asked_profiles(source, question, library);
+    asked = asked_profiles(source, options, library);
     // A fit to a table stores no runs, and has seen only the profiles that topologies name.
     if (stack.software.is_calibrated && argument.find(kFittedCostsMark) != std::string::npos &&
         std::ranges::any_of(asked, [](const auto& one) { return !one.device.hash.empty(); }) &&

@@ -140,7 +140,7 @@ RunScenario imported_run_scenario(const RunFiles& files, RunLogs& logs,
           .import_command = command,
           .times = std::move(measurement.times),
           .import_notes = notes.all(),
-          .source = {std::move(run.scenario), {}}};
+          .source = {std::move(run.scenario), context.library}};
 }
 
 void add_logged_figures(RunScenario& run, const TrainingLog& log,
@@ -203,7 +203,7 @@ RunScenario read_run_scenario(const RunFiles& files, const Changes& profiles, Ru
   RunScenario run{.file = files.log.empty() ? files.file : files.log,
                   .scenario = load_changed_scenario(files.file, context.library, profiles),
                   .is_probe = !files.probe_folder.empty(),
-                  .source = {files.file, profiles}};
+                  .source = {files.file, context.library, profiles}};
   if (!files.typed.empty())
     add_measurement(run, typed_measurement(files.typed, run.scenario, context.readings),
                     context.notes);
@@ -222,6 +222,23 @@ RunScenario read_run_scenario(const RunFiles& files, const Changes& profiles, Ru
               "measured.peak_memory with its memory_kind, or name its log too, as in `--measured " +
                   files.file + "+train.log`");
   return run;
+}
+
+const TrainingLog& RunLogs::read(const std::string& path) {
+  if (const auto known = logs_.find(path); known != logs_.end()) return known->second;
+  int shown = -1;
+  const auto show_progress = [&](double share) {
+    const int percent = static_cast<int>(100 * share);
+    if (on_work_ && std::exchange(shown, percent) != percent)
+      on_work_("reading " + path + ", " + std::to_string(percent) + " %");
+  };
+  TrainingLog log;
+  if (std::error_code failed; !std::filesystem::is_directory(path, failed))
+    log = read_training_log(path, show_progress);
+  else if (const std::vector<std::string> events = event_files_in(path); !events.empty())
+    log = read_event_files(events);
+  log.file = path;
+  return logs_[path] = std::move(log);
 }
 
 }  // namespace stepcast

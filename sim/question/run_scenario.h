@@ -1,12 +1,33 @@
 // Reads the files of one measured run as a scenario with measurements.
 #pragma once
 
+#include <functional>
+#include <map>
+#include <string>
+
 #include "sim/apps/interop/importers/logs/log_measurement.h"
+#include "sim/apps/interop/importers/logs/training_log.h"
 #include "sim/question/measurements.h"
 #include "sim/question/run_files.h"
-#include "sim/question/run_logs.h"
 
 namespace stepcast {
+
+/// Reads the logs of one run, each only once and with progress.
+class RunLogs {
+ public:
+  explicit RunLogs(std::function<void(const std::string& work)> on_work)
+      : on_work_(std::move(on_work)) {}
+
+  /// Returns the contents of a log, or of the TensorBoard event files in a folder. Throws the
+  /// errors of read_training_log().
+  const TrainingLog& read(const std::string& path);
+  /// Makes read() return `log` for the output folder `folder`, whose files an import has joined.
+  void remember(const std::string& folder, const TrainingLog& log) { logs_.emplace(folder, log); }
+
+ private:
+  std::function<void(const std::string& work)> on_work_;
+  std::map<std::string, TrainingLog> logs_;
+};
 
 struct RunScenario {
   std::string file;  ///< names the run in messages
@@ -23,7 +44,7 @@ struct RunScenario {
   RunTimes times = {};
   /// The notes of the import. They are held back until it is known that its scenario is used.
   std::vector<Note> import_notes = {};
-  ScenarioSource source = {};  ///< loads `scenario`, apart from its measurements
+  Draft source = {};  ///< loads `scenario`, apart from its measurements
 };
 
 /// Thrown if a run's log names a different GPU than its scenario.

@@ -1,31 +1,26 @@
-// Converts the checkpoint and the data set that the user names into values of scenario fields.
+// Converts the checkpoint, the GPU and the data set that the user names into values of fields.
 #pragma once
 
-#include <string>
+#include <cstdint>
 
 #include "sim/question/question.h"
-#include "sim/scenario/scenario.h"
 
 namespace stepcast {
 
-struct UserFiles {
-  /// The user's overrides, with the model and the sample lengths converted to forms that a scenario
-  /// accepts.
-  Changes changes;
-  Changes defaults = {};  ///< default overrides, to be applied before `changes`
-  /// The Hugging Face model name and the data set path, as the user typed them. Each is set only if
-  /// resolve_user_files() replaced it with another value in `changes`.
-  std::string checkpoint = {}, data_set = {};
-};
+/// Throws Error(kUsage) if the scenario of `question` looks like a second data set beside that of
+/// `job`, as happens when the shell expands --lengths *.jsonl.
+void require_one_data_set(const Draft& job, const Question& question, const Library& library);
 
-/// Rewrites the user's overrides `given` into values that a scenario accepts:
+/// Rewrites the given values of `job` into those that a scenario accepts:
 /// - A model folder or Hugging Face Hub name becomes its config.json or a shipped model.
 /// - The name of a PCIe GPU becomes a machine with that GPU.
-/// - A data set becomes its sample lengths and its number of samples.
+/// - An image size such as "1024x768" becomes the pixels after the model's image processor.
+/// - A data set becomes its sample lengths, its number of samples and its images per sample.
 ///
-/// Throws the errors of read_data_set(), and Error(kUsage) for a quantized checkpoint without
-/// --qlora.
-UserFiles resolve_user_files(Changes given, const Question& question, const Library& library,
-                             Notes& notes);
+/// Returns the number of entries in a plain list of lengths if it gives the length of the run, and
+/// otherwise 0. Throws the errors of read_data_set(), and Error(kUsage) for a quantized checkpoint
+/// without --qlora or for an image below the processor's minimum.
+std::int64_t resolve_user_files(ScenarioSource& job, const Question& question,
+                                const Library& library, Notes& notes);
 
 }  // namespace stepcast

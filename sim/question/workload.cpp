@@ -7,29 +7,25 @@
 #include "sim/apps/rl/rl/rl_offers.h"
 #include "sim/apps/rl/verl/verl_export.h"
 #include "sim/base/quantity_text.h"
-#include "sim/predict/load/load_scenario.h"
 #include "sim/workload/recorded_step.h"
 
 namespace stepcast {
 
-WorkloadKind kind_of(const std::string& scenario, std::span<const std::string> changes,
-                     const Library& library) {
-  if (is_rl_scenario(scenario, library, changes)) return WorkloadKind::kRl;
-  return is_captured_scenario(scenario, library) ? WorkloadKind::kCaptured
-                                                 : WorkloadKind::kDescribed;
+WorkloadKind kind_of(const Draft& job) {
+  if (job.has("rl")) return WorkloadKind::kRl;
+  return job.file().member("capture") ? WorkloadKind::kCaptured : WorkloadKind::kDescribed;
 }
 
 Workload Workload::with(const Changes& changes) const {
   Workload changed = *this;
-  Changes& all = changed.source_.changes;
-  if (value_set(changes, "plan")) std::erase_if(all, overrides_within("plan"));
-  all.insert(all.end(), changes.begin(), changes.end());
+  if (Draft(changes).is_given("plan")) changed.source_.reset("plan");
+  changed.source_.set(changes);
   return changed;
 }
 
 Workload Workload::loadable_on(std::int64_t gpus) const {
   if (kind_ != WorkloadKind::kRl) return *this;
-  const std::int64_t pool = number_set(source_.changes, "rl.generation.gpus", 0);
+  const std::int64_t pool = source_.count("rl.generation.gpus", 0);
   return with({"num_gpus=" + std::to_string(std::max(gpus, 1 + pool))});
 }
 

@@ -4,7 +4,6 @@
 
 #include <cstdint>
 #include <optional>
-#include <span>
 #include <string>
 
 #include "sim/apps/choose/offers/compare_offers.h"
@@ -22,10 +21,7 @@ enum class WorkloadKind : std::uint8_t {
   kRl,         ///< reinforcement learning: generating responses and training on them
 };
 
-/// Returns the kind of workload that `scenario` describes after the overrides `changes` are
-/// applied. `scenario` is a name, a path, JSON text or empty.
-WorkloadKind kind_of(const std::string& scenario, std::span<const std::string> changes,
-                     const Library& library);
+WorkloadKind kind_of(const Draft& job);
 
 /// The workload-specific options of a comparison of GPU offers, such as those of the RL search.
 struct WorkloadOptions {
@@ -40,9 +36,7 @@ class Workload {
  public:
   /// `library` must outlive the workload.
   Workload(ScenarioSource source, const Library& library)
-      : kind_(kind_of(source.scenario, source.changes, library)),
-        source_(std::move(source)),
-        library_(&library) {}
+      : kind_(kind_of(source)), source_(std::move(source)), library_(&library) {}
 
   WorkloadKind kind() const { return kind_; }
   const ScenarioSource& source() const { return source_; }

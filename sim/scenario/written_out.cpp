@@ -16,7 +16,7 @@
 #include "sim/base/words.h"
 #include "sim/model/huggingface/huggingface.h"
 #include "sim/plan/listed_schedule.h"
-#include "sim/scenario/changes/stated_run.h"
+#include "sim/scenario/draft/rules.h"
 #include "sim/scenario/lengths_file.h"
 #include "sim/scenario/references.h"
 #include "sim/scenario/resolve.h"
@@ -124,19 +124,11 @@ JsonValue typed_value(const Override& change) {
   }
 }
 
-/// Returns the tree of the overrides `given`, and of those that remove the measurements of `root`
-/// that they invalidate.
-FieldChanges changes_of_scenario(const JsonValue& root, const Library& library,
-                                 std::span<const std::string> given) {
-  Changes changes(given.begin(), given.end());
-  for (const char* path : {"measured", "rl.measured"}) drop_outdated(path, root, library, changes);
-  // The rows belong to the schedule that is replaced.
-  if (member_at(root, "plan.schedule_rows") && value_set(changes, "plan.schedule") &&
-      !value_set(changes, "plan.schedule_rows"))
-    changes.emplace_back("plan.schedule_rows=null");
+/// Returns the tree of the overrides of `job`.
+FieldChanges tree_of(const Draft& job) {
   FieldChanges tree;
-  for (const std::string& change : changes) {
-    const Override one(change);
+  for (const Override& one : job.overrides()) {
+    if (one.origin == ValueOrigin::kReader) continue;
     FieldChanges* at = &tree;
     for (const std::string& key : split_at(one.path, ".")) at = &at->at(key);
     at->path = one.path;
@@ -154,11 +146,26 @@ class Copy {
   Copy(const Library& library, std::vector<UsedFile>& files, bool keeps_names = false)
       : references_(library, problems_), files_(files), keeps_names_(keeps_names) {}
 
-  std::string scenario(const JsonValue& root, const FieldChanges& changes) {
-    folder_ = folder_of(root);
-    std::string text = object(root, Part::kScenario, &changes, 0).text;
+  std::string scenario(Draft job) {
+    for (const char* path : {"measured", "rl.measured"})
+      drop_outdated(path, job, references_.shipped());
+    // The rows belong to the schedule that is replaced.
+    if (job.origin("plan.schedule_rows") == ValueOrigin::kFile &&
+        job.origin("plan.schedule") > ValueOrigin::kFile)
+      job.set("plan.schedule_rows", "null");
+    const FieldChanges changes = tree_of(job);
+    folder_ = folder_of(job.file());
+    std::string text = object(job.file(), Part::kScenario, &changes, 0).text;
     problems_.raise_if_any();
     return text + "\n";
+  }
+
+  std::string section(const Draft& job, const std::string& key) {
+    const FieldChanges changes = tree_of(job);
+    std::string text =
+        member(key, job.file().member(key), Part::kScenario, change_within(&changes, key), 0).text;
+    problems_.raise_if_any();
+    return text;
   }
 
  private:
@@ -413,26 +420,40 @@ class Copy {
 
 }  // namespace
 
+InlinedScenario write_out(const Draft& job, const Library& library) {
+  InlinedScenario written;
+  written.text = Copy(library, written.files).scenario(job);
+  return written;
+}
+
 InlinedScenario write_out(const std::string& name_or_path, const Library& library,
                           std::span<const std::string> changes) {
-  const JsonValue root = open_own_or_named(name_or_path, library, &Library::scenario_file).root();
-  InlinedScenario written;
-  written.text =
-      Copy(library, written.files).scenario(root, changes_of_scenario(root, library, changes));
-  return written;
+  return write_out(Draft(name_or_path, library, {changes.begin(), changes.end()}), library);
+}
+
+std::string scenario_text(const Draft& job, const Library& library) {
+  std::vector<UsedFile> files;
+  return Copy(library, files, true).scenario(job);
 }
 
 std::string changed_scenario_text(const std::string& name_or_path, const Library& library,
                                   std::span<const std::string> changes) {
-  const JsonValue root = open_own_or_named(name_or_path, library, &Library::scenario_file).root();
-  std::vector<UsedFile> files;
-  return Copy(library, files, true).scenario(root, changes_of_scenario(root, library, changes));
+  return scenario_text(Draft(name_or_path, library, {changes.begin(), changes.end()}), library);
 }
 
-Changes changes_to_save(const std::string& name_or_path, const Library& library, Changes changes) {
-  const JsonValue root = open_own_or_named(name_or_path, library, &Library::scenario_file).root();
-  drop_outdated("published", root, library, changes);
-  return changes;
+std::string scenario_argument(const Draft& job, const Library& library) {
+  return job.overrides().empty() ? job.name() : scenario_text(job, library);
+}
+
+std::string part_argument(const Draft& job, const Library& library, const std::string& key) {
+  if (!job.has(key)) return "";
+  std::vector<UsedFile> files;
+  return json_or_text(parse_json(Copy(library, files, true).section(job, key), job.name()).root());
+}
+
+Draft draft_to_save(Draft job, const Library& library) {
+  drop_outdated("published", job, library);
+  return job;
 }
 
 }  // namespace stepcast

@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "sim/scenario/changes/overrides.h"
+#include "sim/scenario/draft/draft.h"
 #include "sim/scenario/scenario.h"
 
 namespace stepcast {
@@ -26,8 +26,8 @@ struct InlinedScenario {
   std::vector<UsedFile> files;
 };
 
-/// Returns the scenario as one JSON document, with its files inlined and the overrides in `changes`
-/// applied. Example overrides:
+/// Returns `job` as one JSON document, with its files inlined and its overrides applied. Example
+/// overrides:
 ///
 ///   plan.tp=4
 ///   topology=dgx-h200
@@ -37,18 +37,26 @@ struct InlinedScenario {
 ///
 /// Names and values are validated only when the document is loaded. The scenario's stored
 /// prediction ("quote") is removed. "measured" and "rl.measured" are removed if the overrides
-/// invalidate them. Throws Error(kUsage) for a malformed override, and the errors of
-/// load_scenario() for unreadable files.
+/// invalidate them. Throws the errors of load_scenario() for unreadable files.
+InlinedScenario write_out(const Draft& job, const Library& library);
 InlinedScenario write_out(const std::string& name_or_path, const Library& library,
                           std::span<const std::string> changes = {});
 
-/// Returns the scenario as one JSON document with the overrides in `changes` applied. A built-in
-/// file that no override changes stays a reference by name, whereas write_out() inlines it.
+/// Returns `job` as one JSON document. A built-in file that no override changes stays a reference
+/// by name, whereas write_out() inlines it.
+std::string scenario_text(const Draft& job, const Library& library);
 std::string changed_scenario_text(const std::string& name_or_path, const Library& library,
                                   std::span<const std::string> changes);
 
-/// Returns the overrides with which to save the scenario as a user's file. Its "published" figures
-/// then count as measurements of that file's run, so they are removed if `changes` invalidate them.
-Changes changes_to_save(const std::string& name_or_path, const Library& library, Changes changes);
+/// Returns `job` as a single argument: its JSON text or, without overrides, the name of its file.
+std::string scenario_argument(const Draft& job, const Library& library);
+
+/// Returns the member `key` of scenario_text(), such as "topology": the name of a shipped file, or
+/// JSON text. Returns "" if there is no such member. Reads no file that another member names.
+std::string part_argument(const Draft& job, const Library& library, const std::string& key);
+
+/// Returns `job` as it is saved in a user's file. Its "published" figures then count as
+/// measurements of that file's run, so they are removed if the overrides invalidate them.
+Draft draft_to_save(Draft job, const Library& library);
 
 }  // namespace stepcast

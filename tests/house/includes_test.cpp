@@ -133,7 +133,7 @@ TEST(House, NoFolderIncludesOneAboveIt) {
 
 TEST(House, OffersReportsAndPagesDoNotAskForTheKindOfAWorkload) {
   const std::regex reader("(sim/(report|apps/html|apps/choose/offers)|tools/cli/common)/.*");
-  const std::regex question(R"(is_captur|is_rl\b|is_rl_scenario|WorkloadKind::|(\.|->)capture\b)");
+  const std::regex question(R"(is_captur|is_rl\b|WorkloadKind::|(\.|->)capture\b)");
   for (const auto& [file, included] : includes_by_file()) {
     if (!std::regex_match(file, reader)) continue;
     std::ifstream in(kRoot / file);

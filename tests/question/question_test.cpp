@@ -9,6 +9,7 @@
 #include "sim/apps/judge/verdict/measured_run.h"
 #include "sim/apps/rl/rl/rl_prediction.h"
 #include "sim/scenario/checkpoint_names.h"
+#include "sim/scenario/written_out.h"
 #include "sim/stepcast.h"
 #include "tests/support/scratch_folder.h"
 
@@ -148,7 +149,7 @@ TEST(Question, TheDefaultPromptIsWithinItsLimit) {
   const Library library{STEPCAST_SOURCE_DIR};
   const ScenarioSource job = resolve(
       {.flags = {"model=qwen3-0.6b", "topology=h100", "rl.prompt_lengths.max=128"}}, library);
-  EXPECT_EQ(value_set(job.changes, "rl.prompt_lengths.mean"), "32");
+  EXPECT_EQ(job.get("rl.prompt_lengths.mean"), "32");
   EXPECT_NO_THROW(job.load_rl(library));
 }
 
@@ -159,11 +160,12 @@ TEST(Question, RlDefaultsFollowTheFrameworkAndTheScenario) {
                          "rl.staleness=0", "training.adapters.targets=q_proj"}},
               library);
   // NeMo is built on Megatron-Core, whose distributed optimizer is ZeRO-1.
-  EXPECT_EQ(value_set(saved.changes, "plan.zero_stage"), "1");
-  EXPECT_EQ(value_set(saved.changes, "training.adapters.rank"), "32");
+  EXPECT_EQ(saved.get("plan.zero_stage"), "1");
+  EXPECT_EQ(saved.get("training.adapters.rank"), "32");
   const Changes flags = {"training.adapters.rank=8", "rl.generation.gpus=4"};
-  EXPECT_EQ(resolve({.scenario = saved.as_argument(library), .flags = flags}, library).changes,
-            flags);
+  EXPECT_EQ(
+      resolve({.scenario = scenario_argument(saved, library), .flags = flags}, library).changes(),
+      flags);
 }
 
 }  // namespace

@@ -156,10 +156,9 @@ Sound check_rl(const RlScenario& scenario, const Library& library) {
 Sound check_source(const ScenarioSource& source, const Library& library) {
   const Workload workload(source, library);
   if (workload.kind() == WorkloadKind::kRl) return check_rl(workload.rl(), library);
-  const JsonValue root =
-      open_own_or_named(source.as_argument(library), library, &Library::scenario_file).root();
-  if (workload.kind() == WorkloadKind::kDescribed && root.member("num_gpus") &&
-      !root.member("plan")) {
+
+  if (workload.kind() == WorkloadKind::kDescribed && source.has("num_gpus") &&
+      !source.has("plan")) {
     const Scenario question = source.load_open(library).scenario;
     return check_without_plan(
         question, question.num_gpus, library,
@@ -177,7 +176,7 @@ Sound check_source(const ScenarioSource& source, const Library& library) {
 }
 
 Sound check_scenario(const std::string& file, const Library& library) {
-  return check_source({file, {}}, library);
+  return check_source({Draft(file, library)}, library);
 }
 
 /// The same for `jobs`.
@@ -287,8 +286,10 @@ Checked check(const std::string& file, const Library& library, const ScenarioArg
       throw Error(ErrorKind::kUsage, std::string(job.has_flags() ? "a flag of a job" : "--set") +
                                          " applies only to scenarios, but " + file + " is a " +
                                          std::string(kind.name));
-    checked.sound = is_changed ? check_source(job.with_name(path).stated_source(library), library)
-                               : kind.check(path, library);
+    checked.sound =
+        is_changed
+            ? check_source(job.with(&Question::scenario, path).stated_source(library), library)
+            : kind.check(path, library);
     for (Problem& doubt : checked.sound.doubts) doubt.file = checked.file;
   } catch (const Error& error) {
     checked.mistakes = error;

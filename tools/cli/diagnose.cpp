@@ -114,7 +114,7 @@ DeviceProfile write_profile(const TracedRun& run, const Hardware& hardware,
 void write_stack(const DiagnoseArguments& arguments, const TracedRun& run, const Scenario& scenario,
                  const Library& library) {
   const std::string text = changed_scenario_text(
-      ScenarioSource{arguments.scenario, arguments.changes}.as_argument(library), library,
+      scenario_argument({arguments.scenario, library, arguments.changes}, library), library,
       measured_stack_costs(run, trace_of_rank(run, arguments.rank), scenario));
   Scenario changed = parse_scenario(text, library, arguments.stack_file);
   changed.device_profile = scenario.device_profile;
@@ -128,11 +128,11 @@ void write_stack(const DiagnoseArguments& arguments, const TracedRun& run, const
 /// Sets the scenario from the flags, or the topology if they describe only a cluster.
 void resolve_traced_job(DiagnoseArguments& arguments, const Options& options) {
   warn_of_flags(kWholeRunFlags, "a diagnosis", options);
-  ScenarioArguments job = arguments.job.with_name(arguments.scenario);
+  ScenarioArguments job = arguments.job.with(&Question::scenario, arguments.scenario);
   if (!job.leaves_open("model")) {
     const ScenarioSource source = job.stated_source(find_library());
-    arguments.scenario = source.scenario;
-    arguments.changes = source.changes;
+    arguments.scenario = source.name();
+    arguments.changes = source.changes();
     return;
   }
   arguments.topology = job.take_flag("--topology");
@@ -151,7 +151,7 @@ void resolve_traced_job(DiagnoseArguments& arguments, const Options& options) {
 void check_traced_step(const DiagnoseArguments& arguments, const Scenario& scenario,
                        const Report& report, Diagnosis& diagnosis) {
   const Acceptance acceptance = arguments.verdict.acceptance();
-  const ScenarioSource source{.scenario = arguments.scenario, .changes = arguments.changes};
+  const Draft source(arguments.scenario, find_library(), arguments.changes);
   Baseline baseline = stored_baseline(scenario, report, stored_inputs(source, find_library()));
   if (scenario.published.is_own) baseline.add({scenario.published.step_time});
   const CheckedVerdict traced{ranks_text({diagnosis.measured.rank}),

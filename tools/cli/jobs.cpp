@@ -12,6 +12,7 @@
 #include "sim/report/report_document.h"
 #include "sim/report/report_json.h"
 #include "sim/report/weak_grounds.h"
+#include "sim/scenario/written_out.h"
 #include "sim/stepcast.h"
 #include "tools/cli/commands.h"
 #include "tools/cli/common/answer.h"
@@ -113,13 +114,13 @@ UsedProfiles give_profile(const std::string& file, SharedCluster& cluster, const
 /// run next to each other.
 std::string shared_cluster_of(const std::vector<std::string>& files, const Library& library) {
   if (files.size() == 1) return files.front();
-  const std::string topology = topology_argument({files.front(), {}}, library);
+  const std::string topology = part_argument({files.front(), library}, library, "topology");
   const Topology cluster = load_topology(topology, library);
   std::vector<Figures> jobs;
   std::int64_t first_gpu = 0;
   for (const std::string& file : files) {
     const Scenario job = load_scenario(file, library);
-    if (load_topology(topology_argument({file, {}}, library), library) != cluster)
+    if (load_topology(part_argument({file, library}, library, "topology"), library) != cluster)
       throw Error(ErrorKind::kInput, file + ": its topology differs from that of " + files.front() +
                                          "; give all jobs the same one");
     // The nodes of the job's own topology have only the GPUs that its placement uses.
@@ -151,7 +152,7 @@ int jobs_command(const JobsArguments& arguments) {
   const Library library = find_library();
   SharedCluster cluster = load_shared_cluster(shared_cluster_of(arguments.files, library), library);
   Notes notes([](const Note& note) { print_note(note); });
-  const auto file = value_set(arguments.changes, "device_profile");
+  const auto file = Draft(arguments.changes).get("device_profile");
   const UsedProfiles profiles = file ? give_profile(*file, cluster, library) : UsedProfiles();
   const UserMeasurements measured =
       read_user_measurements(arguments.measured, {.topology = "",

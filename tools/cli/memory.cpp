@@ -40,7 +40,7 @@ int memory_command(const MemoryArguments& arguments, const Options& options) {
   const Library library = find_library();
   const bool has_runs = options.is_given("--measured");
   const Workload workload =
-      (has_runs ? arguments.scenario.showing_verdicts() : arguments.scenario).workload(library);
+      arguments.scenario.with(&Question::shows_verdicts, has_runs).workload(library);
   if (Notes notes([](const Note& note) { print_note(note); }); workload.source().measured)
     note_verdicts(*workload.source().measured, notes);
   if (workload.kind() == WorkloadKind::kRl) {  // Its report has the memory of each phase.

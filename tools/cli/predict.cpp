@@ -112,18 +112,13 @@ Unevenness unevenness_of(const PredictArguments& arguments) {
   return asked;
 }
 
-void warn_if_measurement_is_dropped(const ScenarioSource& source, const Library& library,
-                                    Scenario& scenario) {
+void warn_if_measurement_is_dropped(const ScenarioSource& source, Scenario& scenario) {
   const bool is_passed =
       source.measured && std::ranges::any_of(source.measured->runs, [&](const MeasuredRun& run) {
         std::error_code failed;
-        return std::filesystem::equivalent(run.name, source.scenario, failed);
+        return std::filesystem::equivalent(run.name, source.name(), failed);
       });
-  if (scenario.published.is_own || is_passed ||
-      !open_own_or_named(source.scenario, library, &Library::scenario_file)
-           .root()
-           .member("measured"))
-    return;
+  if (scenario.published.is_own || is_passed || !source.file().member("measured")) return;
   const Note note = omission_note("figures_of_other_run",
                                   "the measured figures, because the options describe another run");
   scenario.add_input_warning(note);
@@ -197,7 +192,7 @@ int predict_step(const PredictArguments& arguments, const Workload& workload,
   SimulateOptions options = arguments.simulation.options();
   options.spans = !arguments.trace.empty() || !arguments.page.empty();
   const Unevenness asked = unevenness_of(arguments);
-  warn_if_measurement_is_dropped(source, library, even);
+  warn_if_measurement_is_dropped(source, even);
   SlowCluster slow{even, std::move(options)};
   if (!asked.slow.empty()) {
     slow = with_slow_parts(even, std::move(slow.options), asked.slow);
@@ -245,7 +240,7 @@ int predict_step(const PredictArguments& arguments, const Workload& workload,
   if (!arguments.flows.empty())
     write_output(arguments.flows, flows_csv(*prediction.simulation.traffic));
   const std::string remark =
-      unsaved.empty() ? quote_remark(source.scenario, library, source.changes, report.step_time)
+      unsaved.empty() ? quote_remark(source.name(), library, source.changes(), report.step_time)
                       : "";
   if (!remark.empty()) more.emplace_back("snapshot", remark);
   Answer answer = prediction_answer(scenario, prediction, slow.options, more, shown);
@@ -257,7 +252,7 @@ int predict_step(const PredictArguments& arguments, const Workload& workload,
                       }),
                       {"faster_plan", gap ? plan_gap_figures(*gap) : Datum()}});
   if (!remark.empty())
-    answer.figures.notes.push_back(source_note("snapshot", remark, {{"file", source.scenario}}));
+    answer.figures.notes.push_back(source_note("snapshot", remark, {{"file", source.name()}}));
   answer.document = [&, of_step = answer.document](Detail detail) {
     Document document = of_step(detail);
     if (detail != Detail::kPage)
@@ -309,10 +304,9 @@ int predict_command(const PredictArguments& arguments, const Options& options) {
   latest_prediction().reset();
   arguments.require_launch_for_script();
   const Library library = find_library();
-  const ScenarioArguments job =
-      arguments.ignore_memory ? arguments.scenario.with_default_plan() : arguments.scenario;
-  const Workload workload =
-      (arguments.varies_step() ? job : job.showing_verdicts()).workload(library);
+  const Workload workload = arguments.scenario.with(&Question::fits_plan, !arguments.ignore_memory)
+                                .with(&Question::shows_verdicts, !arguments.varies_step())
+                                .workload(library);
   return (workload.kind() == WorkloadKind::kRl ? predict_rl_step : predict_step)(arguments,
                                                                                  workload, options);
 }

@@ -94,12 +94,12 @@ CaptureContext context_of_capture(const Scenario& target) {
 int probe_command(const ProbeArguments& arguments) {
   const Library library = find_library();
   const ScenarioSource source = arguments.job.quietly().stated_source(library);
-  const WorkloadKind kind = kind_of(source.scenario, source.changes, library);
+  const WorkloadKind kind = kind_of(source);
   if (kind == WorkloadKind::kRl)
     throw Error(ErrorKind::kUnsupported,
                 "probe is not supported for RL; run three steps of the script that `stepcast "
                 "export verl` writes, and add their log with --measured");
-  std::string text = changed_scenario_text(source.scenario, library, source.changes);
+  std::string text = scenario_text(source, library);
   Scenario target = arguments.job.load(library);
   const std::int64_t gpus =
       std::min(arguments.gpus > 0 ? arguments.gpus : target.topology.node.gpus, target.num_gpus);

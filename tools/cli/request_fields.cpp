@@ -4,7 +4,6 @@
 
 #include "sim/base/copy_json.h"
 #include "sim/base/plain_text.h"
-#include "sim/scenario/references.h"
 #include "tools/cli/common/scenario_arguments.h"
 
 namespace stepcast::cli {
@@ -22,9 +21,9 @@ bool is_whole_part(const std::string& path, const JsonValue& value,
 /// Appends the arguments that lay `value` over the scenario's `stated` value of the field `path`.
 /// `flagged` has an override of each field that a flag sets.
 void merge_field(const std::string& path, JsonValue value, const std::optional<JsonValue>& stated,
-                 const Changes& flagged, std::vector<std::string>& sets) {
-  if (value_set(flagged, path)) return;
-  if (value.is_null() && sets_within(flagged, path)) return sets.push_back("--set=" + path + "={}");
+                 const Draft& flagged, std::vector<std::string>& sets) {
+  if (flagged.is_given(path)) return;
+  if (value.is_null() && flagged.gives(path)) return sets.push_back("--set=" + path + "={}");
   const std::vector<std::string> keys = value.keys();
   const bool has_paths = std::ranges::all_of(
       keys, [](const std::string& key) { return key.find_first_of(".=[]") == std::string::npos; });
@@ -48,18 +47,16 @@ void merge_field(const std::string& path, JsonValue value, const std::optional<J
 
 void add_request_fields(const JsonValue& fields, std::vector<std::string>& words) {
   const auto dashes = std::ranges::find(words, "--");
-  Changes flagged;
+  Draft flagged;
   for (auto word = words.begin(); word != dashes; ++word) {
     const std::string flag = word->substr(0, word->find('='));
     if (const std::string path = field_of_flag(flag == "--nodes" ? "--gpus" : flag); !path.empty())
-      flagged.push_back(path + "=" + flag);
+      flagged.set(path, flag, ValueOrigin::kFlag);
   }
-  const JsonValue root = open_own_or_named(words.end() - dashes > 1 ? dashes[1] : "{}",
-                                           find_library(), &Library::scenario_file)
-                             .root();
+  flagged.open(words.end() - dashes > 1 ? dashes[1] : "", find_library());
   std::vector<std::string> sets;
   for (const std::string& path : fields.keys())
-    merge_field(path, *fields.member(path), member_at(root, path), flagged, sets);
+    merge_field(path, *fields.member(path), member_at(flagged.file(), path), flagged, sets);
   words.insert(words.begin() + 2, sets.begin(), sets.end());
 }
 

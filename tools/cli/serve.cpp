@@ -25,7 +25,7 @@ int serve_command(const ServeArguments& arguments) {
     // starts.
     const ScenarioSource source = job.stated_source(library);
     source.load(library);
-    if (job.has_flags()) served = {source.scenario, source.changes};
+    if (job.has_flags()) served = {source.name(), source.changes()};
   } else if (!served.changes.empty()) {
     throw Error(ErrorKind::kUsage, "--set changes a scenario; name one, or remove --set");
   }

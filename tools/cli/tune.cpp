@@ -7,6 +7,8 @@
 #include "sim/base/output/output_path.h"
 #include "sim/base/plain_text.h"
 #include "sim/report/evidence_report.h"
+#include "sim/scenario/draft/rules.h"
+#include "sim/scenario/written_out.h"
 #include "tools/cli/capture/script_tuning.h"
 #include "tools/cli/commands.h"
 #include "tools/cli/common/answer.h"
@@ -34,8 +36,7 @@ void add_next_step(Document& document, const Tuning& tuning, const Workload& wor
     std::vector<std::string> words =
         typed_command("search", flags, {"--verbose", "--report", "--gpus"});
     // In a search, --gpus lists the sizes of clusters to compare.
-    if (const auto gpus = value_set(workload.source().changes, "num_gpus");
-        flags.is_given("--gpus") && gpus)
+    if (const auto gpus = workload.source().get("num_gpus"); flags.is_given("--gpus") && gpus)
       words.push_back("--set num_gpus=" + *gpus);
     words.push_back("-o " + unused_file_name("best", ".json"));
     return add_next_command(document, "Save it", std::move(words), "--verbose");
@@ -53,12 +54,12 @@ void add_next_step(Document& document, const Tuning& tuning, const Workload& wor
 /// other degrees or the number of GPUs, unless the user has set plan.dp.
 bool outdates_dp(const std::vector<TunedField>& fields, const ScenarioSource& source,
                  const Library& library) {
-  Changes varied;
+  Draft varied(scenario_argument(source, library), library);
   for (const TunedField& field : fields)
     if (is_listed(field.name, "plan.tp plan.pp plan.cp plan.dp num_gpus"))
-      varied.push_back(field.name + "=1");
-  varied = changed_source(source.as_argument(library), library, varied).changes;
-  return value_set(varied, "plan.dp") == "null" && !overrides_any(source.changes, "plan.dp");
+      varied.set(field.name, "1");
+  clear_conflicts(varied, library);
+  return varied.is_given("plan.dp") && !varied.has("plan.dp") && !source.names("plan.dp");
 }
 
 int tune_command(const TuneArguments& arguments, const Options& flags) {
@@ -76,7 +77,7 @@ int tune_command(const TuneArguments& arguments, const Options& flags) {
     for (TunedField& field : fields) field.name = field_meant_by(field.name);
     if (outdates_dp(fields, workload.source(), library)) workload = workload.with({"plan.dp=null"});
   }
-  live.scenario = workload.source().as_argument(library);
+  live.scenario = scenario_argument(workload.source(), library);
   if (arguments.trains) {
     warn_of_flags("--verbose", "live trials", flags);
     live.fields = std::move(fields);
@@ -88,7 +89,8 @@ int tune_command(const TuneArguments& arguments, const Options& flags) {
         .goal = goal_named(arguments.goal),
         .within = arguments.within_percent / 100,
         .progress = [&](std::size_t done, std::size_t total) { progress.update(done, total); },
-        .sets = arguments.job.set_values()};
+        .sets = arguments.job.set_values(),
+        .job = workload.source()};
     if (workload.kind() != WorkloadKind::kCaptured)
       return tune(live.scenario, fields, options, library);
     return tune_script(live.scenario, fields, options, library).tuning;

@@ -118,9 +118,10 @@ ScenarioSource judged_source(const ValidateArguments& arguments, const Library& 
   if (is_many) return {};
   try {
     ScenarioSource source =
-        with_tokens(arguments.job.showing_verdicts().workload(library), arguments.job.tokens())
+        with_tokens(arguments.job.with(&Question::shows_verdicts, true).workload(library),
+                    arguments.job.tokens())
             .source();
-    if (!source.is_rl(library)) return source;
+    if (!source.has("rl")) return source;
     throw Error(ErrorKind::kUnsupported,
                 "validate --measured is not supported for RL; use stepcast predict with the same "
                 "arguments");

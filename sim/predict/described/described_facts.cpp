@@ -5,6 +5,7 @@
 
 #include "sim/base/messages/audience.h"
 #include "sim/base/quantity_text.h"
+#include "sim/base/text/english_list.h"
 #include "sim/base/text/human_text.h"
 #include "sim/model/composition.h"
 #include "sim/model/parts.h"
@@ -33,8 +34,11 @@ std::string model_size_text(const Model& model, const WorkloadFacts& facts) {
 }
 
 std::string adapters_name(const Adapters& adapters) {
+  // A file that omits its targets adapts far fewer modules than the flags do.
+  const bool names_targets = adapters.targets == Adapters().targets;
   return std::string(adapters.base_weights == BaseWeights::kUnquantized ? "LoRA" : "QLoRA") +
-         " of rank " + std::to_string(adapters.rank);
+         " of rank " + std::to_string(adapters.rank) +
+         (names_targets ? " on " + joined_with_and(adapters.targets) : "");
 }
 
 std::string workload_remark(const Model& model, const Adapters* adapters) {

@@ -110,15 +110,13 @@ void require_free_of_cluster(const JsonValue& scenario) {
   problems.raise_if_any();
 }
 
-/// Returns whether the overrides `changes` alter the workload or replace the topology, so that the
+/// Returns whether the overrides of `job` alter the workload or replace the topology, so that the
 /// scenario's published measurements no longer apply.
-bool is_another_run(std::span<const std::string> changes) {
+bool is_another_run(const Draft& job) {
   const auto changes_workload = [&](const FieldRow<Scenario>& row) {
-    return (row.spec.effects & kOfTheWorkload) &&
-           std::ranges::any_of(changes, overrides_within(row.spec.key));
+    return (row.spec.effects & kOfTheWorkload) && job.touches(row.spec.key);
   };
-  return value_set({changes.begin(), changes.end()}, "topology") ||
-         std::ranges::any_of(scenario_fields(), changes_workload);
+  return job.is_given("topology") || std::ranges::any_of(scenario_fields(), changes_workload);
 }
 
 /// Loads the scenario `name_or_path` as JSON, applies the overrides `changes`, and returns the
@@ -211,11 +209,11 @@ Scenario load_changed_scenario(const std::string& name_or_path, const Library& l
   Scenario scenario = read_changed(name_or_path, library, changes, [&](const JsonValue& root) {
     return read_scenario(root, library);
   });
-  if (scenario.published.is_own || std::ranges::any_of(changes, overrides_within("published")))
-    return scenario;
-  if (is_another_run(changes)) scenario.published = {};
+  const Draft job(Changes(changes.begin(), changes.end()));
+  if (scenario.published.is_own || job.touches("published")) return scenario;
+  if (is_another_run(job)) scenario.published = {};
   // An edited cluster keeps the source, so that the same runs correct it as the original.
-  if (std::ranges::any_of(changes, overrides_within("topology")))
+  if (job.touches("topology"))
     scenario.published = {.step_time = {}, .peak_memory = {}, .source = scenario.published.source};
   return scenario;
 }

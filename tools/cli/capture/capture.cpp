@@ -69,7 +69,7 @@ std::string captured_scenario(const CaptureArguments& arguments,
                                 : value);
   };
   write_reference("topology", arguments.topology);
-  if (const auto profile = value_set(arguments.changes, "device_profile"))
+  if (const auto profile = Draft(arguments.changes).get("device_profile"))
     write_reference("device_profile", *profile);
   json.member("num_gpus", arguments.gpus);
   json.member("stack", "capture");
@@ -153,7 +153,7 @@ int capture_command(CaptureArguments arguments) {
   const Library library = find_library();
   const Topology topology =
       named_by("--topology", [&] { return load_topology(arguments.topology, library); });
-  if (const auto profile = value_set(arguments.changes, "device_profile"))
+  if (const auto profile = Draft(arguments.changes).get("device_profile"))
     load_profile_for(*profile, topology.device, library);
   const std::filesystem::path record = derived_name(arguments.output, ".capture.gz");
   check_derived_output(record, "stepcast-capture ");

@@ -31,7 +31,7 @@ std::string adapter_advice(
   std::string text;
   const auto add = [&](const std::string& name, const std::string& flag) {
     try {
-      const std::optional<FittingRun> run = fit(arguments.with_switch(flag));
+      const std::optional<FittingRun> run = fit(arguments.quietly().with_flag(flag));
       text +=
           "\n" + asked.file + ": " + name +
           (run ? " fits (" + figures_of(asked, run->report) + "): " +

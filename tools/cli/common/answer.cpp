@@ -145,7 +145,7 @@ std::string answer_text(const Document& document, std::size_t used_lines) {
 
 std::string drop_runs_of_job(std::vector<std::string>& words, const ScenarioSource& job) {
   const auto names_no_job = [&](const MeasuredRun& run) {
-    return run.is_of_job && !run.is_imported && run.name != job.scenario &&
+    return run.is_of_job && !run.is_imported && run.name != job.name() &&
            !run.name.substr(0, run.name.find('+')).ends_with(".json");
   };
   if (!job.measured || std::ranges::none_of(job.measured->runs, names_no_job)) return "";

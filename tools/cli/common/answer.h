@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "sim/base/answer/answer.h"
-#include "sim/question/notes.h"
+#include "sim/base/messages/notes.h"
 #include "sim/question/question.h"
 #include "tools/cli/common/options.h"
 

@@ -6,9 +6,9 @@
 #include "sim/apps/choose/study/resizing/resizing.h"
 #include "sim/base/named_by.h"
 #include "sim/base/quantity_text.h"
-#include "sim/question/measurements.h"
 #include "sim/scenario/box_sizes.h"
 #include "sim/scenario/spellings.h"
+#include "sim/scenario/written_out.h"
 #include "sim/topology/network_kinds.h"
 #include "tools/cli/common/field_flags.h"
 #include "tools/cli/common/output.h"
@@ -22,7 +22,10 @@ void assume_nic_of(const NetworkKind& kind, const Topology& server, ResizedNodes
   if (server.node.nics > 0 || kind.queue_pairs > 0 || kind.profile == "nccl-tcp") return;
   const double stated = server.node.nic_bandwidth.value() * 8 / 1e9;
   const std::string speed = number_text(stated > 0 ? stated : 100, 6) + " Gb/s";
-  std::erase_if(nodes.changes, overrides_within("topology.node.nic_bandwidth"));
+
+  std::erase_if(nodes.changes, [](const std::string& change) {
+    return Override(change).is_within("topology.node.nic_bandwidth");
+  });
   nodes.changes.push_back("topology.node.nic_bandwidth=" + speed);
   if (server.network_profile.empty())
     nodes.changes.push_back("topology.network_profile=" + std::string(kind.profile));
@@ -122,7 +125,7 @@ void ClusterArguments::apply(const Options& options, const std::string& topology
     throw Error(ErrorKind::kUsage, "give --nodes or --gpus, not both");
   const Library library = find_library();
   const Changes stated = stated_topology(topology, sets);
-  const std::string cluster = topology_argument({"{}", stated}, library);
+  const std::string cluster = part_argument(Draft(stated), library, "topology");
   if (nodes > 0) gpus = gpus_of_nodes(cluster, library);
   auto [changes, notes] = changes_of(cluster, gpus, stated, library);
   for (const Note& note : notes) print_note(note);
@@ -135,7 +138,7 @@ std::string ClusterArguments::changed_topology(const Options& options, const std
                                                std::int64_t& gpus, Changes sets) const {
   named_by("--topology", [&] { apply(options, topology, gpus, sets); });
   if (sets.empty()) return topology;
-  return topology_argument({"{}", stated_topology(topology, sets)}, find_library());
+  return part_argument(Draft(stated_topology(topology, sets)), find_library(), "topology");
 }
 
 }  // namespace stepcast::cli

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "sim/apps/choose/study/resizing/network_edit.h"
-#include "sim/scenario/changes/overrides.h"
+#include "sim/scenario/draft/draft.h"
 #include "tools/cli/common/options.h"
 
 namespace stepcast::cli {

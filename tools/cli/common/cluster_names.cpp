@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "sim/base/plain_text.h"
-#include "sim/scenario/changes/overrides.h"
+#include "sim/scenario/draft/draft.h"
 #include "sim/scenario/spellings.h"
 #include "tools/cli/common/output.h"
 
@@ -68,7 +68,7 @@ constexpr std::string_view kSizeOverrides =
 std::int64_t largest_count(const std::string& text) {
   std::int64_t largest = 0;
   for (const std::string& count : split_at(text, ","))
-    largest = std::max(largest, number_set({"num_gpus=" + count}, "num_gpus", 0));
+    largest = std::max(largest, gpu_count_in(count));
   return largest;
 }
 
@@ -109,14 +109,14 @@ void spell_out_cluster(std::vector<std::string>& words, const Command& command) 
       names += (names.empty() ? "" : ",") + cluster_with_room(name, gpus, find_library());
     *list = names;
   }
-  const Changes sets =
-      typed.takes("--tp") && command.name != "import" ? size_overrides_in(words) : Changes();
-  const std::int64_t job_gpus = number_set(sets, "num_gpus", gpus);
+  const Draft sets(typed.takes("--tp") && command.name != "import" ? size_overrides_in(words)
+                                                                   : Changes());
+  const std::int64_t job_gpus = sets.count("num_gpus", gpus);
   // With --nodes, or in a larger job, the count in a name such as "4x3090" means GPUs per node.
   const auto node_size = [&](std::int64_t count) {
     return count <= kUsualNodeGpus && (has_nodes || job_gpus > count) ? count : 0;
   };
-  if (const auto stated = value_set(sets, "topology"))
+  if (const auto stated = sets.get("topology"))
     if (const auto [cluster, count] = counted_cluster(*stated, find_library());
         node_size(count) > 0)
       typed.add("--gpus-per-node", count);

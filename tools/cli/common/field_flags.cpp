@@ -203,10 +203,9 @@ std::string flag_of_field(std::string_view path) {
   return "";
 }
 
-bool is_fine_tuning(const Changes& changes) {
-  return std::ranges::any_of(kFineTuningFlags, [&](const FieldFlag& flag) {
-    return value_set(changes, flag.path).has_value();
-  });
+bool is_fine_tuning(const Draft& job) {
+  return std::ranges::any_of(kFineTuningFlags,
+                             [&](const FieldFlag& flag) { return job.is_given(flag.path); });
 }
 
 std::string sequence_count(const std::string& count) {

@@ -5,7 +5,7 @@
 #include <string>
 #include <string_view>
 
-#include "sim/scenario/changes/overrides.h"
+#include "sim/scenario/draft/draft.h"
 
 namespace stepcast::cli {
 
@@ -44,8 +44,8 @@ std::string field_of_flag(std::string_view name);
 /// Returns the flag whose argument is the value of the field `path`, or "".
 std::string flag_of_field(std::string_view path);
 
-/// Returns whether `changes` set the field of a fine-tuning flag.
-bool is_fine_tuning(const Changes& changes);
+/// Returns whether the field of a fine-tuning flag is given.
+bool is_fine_tuning(const Draft& job);
 
 /// Returns the batch size `count` unchanged. Throws for a value in millions, such as "4M", because
 /// the user means tokens and the batch size counts sequences.

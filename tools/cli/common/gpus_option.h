@@ -3,7 +3,7 @@
 
 #include "sim/base/plain_text.h"
 #include "sim/base/words.h"
-#include "sim/scenario/changes/overrides.h"
+#include "sim/scenario/draft/draft.h"
 #include "sim/topology/topology.h"
 
 namespace stepcast::cli {
@@ -37,7 +37,7 @@ inline std::int64_t gpus_of_option(std::int64_t gpus, const Topology& topology) 
 /// for an empty `text`.
 inline std::int64_t gpus_of_text(const std::string& text, std::int64_t most) {
   if (text.empty()) return 0;
-  const std::string count = value_set({"num_gpus=" + text}, "num_gpus").value_or("");
+  const std::string count = Draft(Changes{"num_gpus=" + text}).get("num_gpus").value_or("");
   const std::int64_t gpus = number_of<std::int64_t>(count).value_or(0);
   if (gpus >= 1 && gpus <= most) return gpus;
   throw Error(ErrorKind::kUsage,

@@ -69,8 +69,8 @@ std::string folder_with_weights(const InlinedScenario& scenario, const std::stri
 /// Sets `options.model_config` to the JSON of the scenario's model. If the model is a Hugging Face
 /// config.json with weights in the same folder, also sets `options.checkpoint` to that folder.
 void use_model_file(const ScenarioSource& source, const Library& library, LaunchOptions& options) {
-  const InlinedScenario scenario = write_out(source.scenario, library, source.changes);
-  const auto document = parse_json(scenario.text, source.scenario);
+  const InlinedScenario scenario = write_out(source, library);
+  const auto document = parse_json(scenario.text, source.name());
   const auto model = document.root().member("model");
   if (!model) return;
   JsonWriter json;

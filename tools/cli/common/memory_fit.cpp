@@ -84,7 +84,7 @@ std::optional<FittingRun> fitting_run(const ScenarioArguments& arguments, Activi
   const MemoryRemedies remedies = remedies_with_progress(scenario, activity, &arguments);
   if (remedies.found.empty()) return std::nullopt;
   const std::vector<std::string>& settings = remedies.found.front().settings;
-  source.changes.insert(source.changes.end(), settings.begin(), settings.end());
+  source.set(settings);
   return FittingRun{set_options(settings), predict(source.load(library)).report};
 }
 
@@ -177,8 +177,7 @@ MessageFields memory_fields(Bytes needed, Bytes capacity) {
 /// Returns usable_memory_after() for the run that the scenario file stores, or 1 if that did not
 /// fail. The file is read without the flags, because another plan or cluster drops its run.
 double usable_memory_of_file(const ScenarioArguments& arguments) {
-  if (arguments.name().empty() || arguments.sets("model") ||
-      overrides_any(arguments.set_values(), "measured measured.*"))
+  if (arguments.name().empty() || arguments.sets("model") || arguments.given().touches("measured"))
     return 1;
   try {
     const Scenario stored = load_scenario(arguments.name(), find_library());
@@ -204,8 +203,8 @@ double usable_memory_of(const std::vector<const MeasuredRun*>& runs,
 
 double assume_usable_memory(const ScenarioArguments& arguments, const Workload& workload) {
   // A search judges the stored run as it is written, even if --set removes it.
-  const bool drops_stored = value_set(arguments.set_values(), "measured") == "null";
-  const std::string& file = workload.source().scenario;
+  const bool drops_stored = arguments.sets("measured") && !arguments.given().has("measured");
+  const std::string& file = workload.source().name();
   std::vector<const MeasuredRun*> runs;
   if (const auto& measured = workload.source().measured)
     for (const MeasuredRun& run : measured->runs)

@@ -79,8 +79,7 @@ LaunchOptions OutputArguments::launch_options(const Workload& workload,
 }
 
 std::string saved_scenario(const ScenarioSource& source, const Library& library) {
-  return changed_scenario_text(source.scenario, library,
-                               changes_to_save(source.scenario, library, source.changes));
+  return scenario_text(draft_to_save(source, library), library);
 }
 
 void OutputArguments::save(const Workload& job, const LaunchOptions& launch_options) const {
@@ -97,10 +96,8 @@ void OutputArguments::write_step(const Prediction& prediction) const {
 }
 
 void OutputArguments::freeze(const Workload& job, Seconds step_time) const {
-  const ScenarioSource& source = job.source();
-  write_output(
-      quote, quotation(source.scenario, job.library(),
-                       changes_to_save(source.scenario, job.library(), source.changes), step_time));
+  const Draft saved = draft_to_save(job.source(), job.library());
+  write_output(quote, quotation(saved.name(), job.library(), saved.changes(), step_time));
 }
 
 Workload with_tokens(const Workload& job, std::optional<double> tokens) {

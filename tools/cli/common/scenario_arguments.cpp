@@ -1,7 +1,6 @@
 #include "tools/cli/common/scenario_arguments.h"
 
 #include <algorithm>
-#include <functional>
 #include <iterator>
 #include <map>
 #include <utility>
@@ -11,8 +10,8 @@
 #include "sim/base/named_by.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/words.h"
-#include "sim/question/measurements.h"
-#include "sim/scenario/references.h"
+#include "sim/scenario/draft/rules.h"
+#include "sim/scenario/written_out.h"
 #include "sim/stepcast.h"
 #include "tools/cli/common/output_arguments.h"
 #include "tools/cli/common/progress.h"
@@ -21,19 +20,15 @@ namespace stepcast::cli {
 
 namespace {
 
-bool is_plan_change(const std::string& change) { return Override(change).is_inside("plan"); }
+bool is_of_plan(const Override& change) { return change.is_inside("plan"); }
 
-/// Warns if `given` describe failures, checkpoints or delays, but `job` has no run in which they
-/// could count.
-void warn_of_unused_failures(const Changes& given, const ScenarioSource& job, std::int64_t num_gpus,
+/// Warns if failures, checkpoints or delays are given, but `job` has no run in which they could
+/// count.
+void warn_of_unused_failures(const ScenarioSource& job, std::int64_t num_gpus,
                              const Library& library) {
-  const auto is_of_failures = [](const std::string& change) {
-    return is_listed(Override(change).path,
-                     "run.failures run.restart run.checkpoint_* run.allowance");
-  };
-  if (std::ranges::none_of(given, is_of_failures)) return;
+  if (!job.names("run.failures run.restart run.checkpoint_* run.allowance")) return;
   try {
-    if (job.is_rl(library) || Workload(job, library).trainer(num_gpus).run.has_length()) return;
+    if (job.has("rl") || Workload(job, library).trainer(num_gpus).run.has_length()) return;
   } catch (const Error&) {
     return;  // The command reports the error, or a search completes the job.
   }
@@ -46,7 +41,7 @@ void warn_of_unused_failures(const Changes& given, const ScenarioSource& job, st
 std::optional<Problem> unknown_key_of(const Override& change, const ScenarioSource& job,
                                       const Library& library) {
   try {
-    if (job.is_rl(library))
+    if (job.has("rl"))
       job.load_rl(library);
     else
       job.load_open(library, 1);
@@ -67,9 +62,9 @@ void warn_of_unknown_removals(const Changes& sets, const ScenarioSource& job,
     const Override removal(set);
     if (removal.value != "null") continue;
     ScenarioSource trial = job;
-    std::erase(trial.changes, set);
+    trial.reset_if([&](const Override& one) { return one.text() == removal.text(); });
     if (unknown_key_of(removal, trial, library)) continue;  // The null removes a file's typo.
-    trial.changes.push_back(removal.path + "=0");
+    trial.set(removal.path, "0");
     if (const auto problem = unknown_key_of(removal, trial, library))
       print_note(warning_note("ignored_option",
                               "--set " + set + " has no effect" + problem->message,
@@ -208,47 +203,31 @@ void ScenarioArguments::declare_fixed_plan(Options& options) {
 }
 
 PlanPattern ScenarioArguments::fixed_plan() const {
+  Draft flags = draft_of_flags();
+  add_implied_values(flags);
   std::string text;
-  for (const std::string& change : spelled_out(changes_of_flags()))
-    if (is_plan_change(change)) text += change.substr(change.find('.') + 1) + ",";
+  for (const Override& one : flags.overrides())
+    if (is_of_plan(one)) text += one.text().substr(one.path.find('.') + 1) + ",";
   return text.empty() ? PlanPattern{} : read_plan_pattern(text);
 }
 
-ScenarioArguments ScenarioArguments::with_default_plan() const {
+ScenarioArguments ScenarioArguments::with_flag(const std::string& name,
+                                               const std::string& text) const {
+  const auto wanted = std::ranges::find(
+      flags_, name, [](const FlagValue& value) { return first_name(*value.flag); });
+  STEPCAST_CHECK(wanted != flags_.end(), "no flag is called " + name);
   ScenarioArguments changed = *this;
-  changed.question_.fits_plan = false;
-  return changed;
-}
-
-ScenarioArguments ScenarioArguments::with_stated_run() const {
-  ScenarioArguments changed = *this;
-  changed.question_.learns_from_scenario = true;
-  return changed;
-}
-
-ScenarioArguments ScenarioArguments::with_flag(const std::string& name, std::string text) const {
-  ScenarioArguments changed = *this;
-  std::ranges::find(changed.flags_, name, [](const FlagValue& value) {
-    return first_name(*value.flag);
-  })->text = std::move(text);
-  return changed;
-}
-
-ScenarioArguments ScenarioArguments::with_switch(const std::string& name) const {
-  ScenarioArguments changed = *this;
-  changed.is_quiet_ = true;
-  const auto wanted = std::ranges::find_if(
-      flags_, [&](const FlagValue& value) { return first_name(*value.flag) == name; });
-  STEPCAST_CHECK(wanted != flags_.end() && wanted->flag->value, "no switch is called " + name);
   for (FlagValue& value : changed.flags_)
-    if (std::string_view(value.flag->path) == wanted->flag->path)
-      value = {.flag = value.flag, .is_on = value.flag == wanted->flag};
+    if (value.flag == wanted->flag)
+      value = {.flag = value.flag, .text = text, .is_on = value.flag->value != nullptr};
+    else if (std::string_view(value.flag->path) == wanted->flag->path)
+      value = {.flag = value.flag};
   return changed;
 }
 
 ScenarioArguments ScenarioArguments::with_default_topology(const std::string& name) const {
   ScenarioArguments changed = *this;
-  if (question_.scenario.empty() && !value_set(changes_of_flags(), "topology"))
+  if (leaves_open("topology"))
     changed.question_.sets.insert(changed.question_.sets.begin(), "topology=" + name);
   return changed;
 }
@@ -256,8 +235,8 @@ ScenarioArguments ScenarioArguments::with_default_topology(const std::string& na
 void ScenarioArguments::compare_topologies(const std::vector<std::string>& names,
                                            const Library& library) {
   question_.compared_topologies = names;
-  const std::string file = value_set(question_.sets, "device_profile").value_or("null");
-  if (file == "null") return;
+  const std::string file = given().get("device_profile").value_or("");
+  if (file.empty()) return;
   const DeviceProfile profile =
       named_by("--profile", [&] { return load_device_profile(file, library); });
   if (std::ranges::none_of(names, [&](const std::string& name) {
@@ -269,13 +248,13 @@ void ScenarioArguments::compare_topologies(const std::vector<std::string>& names
             ", which none of the compared clusters has; add such a cluster, or remove the flag",
         {"--profile"});
   for (std::string& change : question_.sets)
-    if (overrides_within("device_profile")(change)) change.insert(0, "optional_");
+    if (Override(change).is_within("device_profile")) change.insert(0, "optional_");
   question_.sets.emplace_back("device_profile=null");
 }
 
 Changes ScenarioArguments::settings_for(const Scenario& wanted, Changes settings) const {
   if (!question_.scenario.empty()) return settings;
-  ScenarioArguments changed = quietly().with_default_plan();
+  ScenarioArguments changed = quietly().with(&Question::fits_plan, false);
   changed.question_.measured.clear();
   changed.question_.measured_as.clear();
   changed.question_.sets.insert(changed.question_.sets.end(), settings.begin(), settings.end());
@@ -287,27 +266,18 @@ Changes ScenarioArguments::settings_for(const Scenario& wanted, Changes settings
         settings.push_back(std::move(setting));
   } catch (const Error&) {
     // The settings conflict with a default plan that `wanted` has replaced, so replace it too.
-    std::erase_if(settings, is_plan_change);
+    std::erase_if(settings, [](const std::string& one) { return is_of_plan(Override(one)); });
     settings.push_back(plan_setting(wanted.plan));
   }
   return settings;
 }
 
-bool ScenarioArguments::sets(const std::string& path) const {
-  return value_set(changes_of_flags(), path) || value_set(question_.sets, path);
-}
-
 bool ScenarioArguments::changes_cluster() const {
-  const auto is_of_cluster = [](const std::string& change) {
-    return is_listed(Override(change).section(),
-                     "topology prices placement device_profile network_profile");
+  const auto is_of_cluster = [](const Override& change) {
+    return is_listed(change.section(), "topology prices placement device_profile network_profile");
   };
   return !question_.measured.empty() || !cluster_.network.empty() || cluster_.gpus_per_node > 0 ||
-         std::ranges::any_of(flags_and_sets(), is_of_cluster);
-}
-
-bool ScenarioArguments::leaves_open(const std::string& path) const {
-  return question_.scenario.empty() && !sets(path);
+         std::ranges::any_of(given().overrides(), is_of_cluster);
 }
 
 std::vector<Economy> ScenarioArguments::open_economies() const {
@@ -324,60 +294,59 @@ std::string ScenarioArguments::take_flag(const std::string& name) {
   STEPCAST_CHECK(false, "no flag is called " + name);
 }
 
-Changes ScenarioArguments::changes_of_flags() const {
-  Changes all;
+/// Over a file, only flags count: a suggested --set must not change what --batch-size means.
+bool ScenarioArguments::is_batch_per_gpu(Draft of_flags) const {
+  if (name().empty()) of_flags.set(question_.sets);
+  return is_fine_tuning(of_flags);
+}
+
+Draft ScenarioArguments::draft_of_flags() const {
+  Draft all;
   std::map<std::string, const FieldFlag*> setters;
   for (const auto& [flag, text, is_on] : flags_) {
     if (text.empty() && !is_on) continue;
     const std::string value = value_of_flag(*flag, text);
     if (const auto [first, is_new] = setters.emplace(flag->path, flag);
-        !is_new && value_set(all, flag->path) != value)
+        !is_new && all.get(flag->path) != value)
       throw Error(ErrorKind::kUsage, first_name(*first->second) + " and " + first_name(*flag) +
                                          " both set " + flag->path + "; use one of them");
-    replace_value(all, flag->path, value);
+    all.set(flag->path, value, ValueOrigin::kFlag);
   }
   if (!batch_size_.empty()) {
-    const bool is_per_gpu = is_fine_tuning(all);
-    const std::string path = is_per_gpu ? "plan.micro_batch_size" : "training.global_batch_size";
+    const std::string path =
+        is_batch_per_gpu(all) ? "plan.micro_batch_size" : "training.global_batch_size";
     if (setters.contains(path))
       throw Error(ErrorKind::kUsage, "--batch-size and " + first_name(*setters.at(path)) +
                                          " both set " + path +
                                          "; use --mbs and --global-batch-size");
     const FieldFlag flag{
         .names = "--batch-size", .path = path.c_str(), .help = "", .convert = sequence_count};
-    all.push_back(path + "=" + value_of_flag(flag, batch_size_));
+    all.set(path, value_of_flag(flag, batch_size_), ValueOrigin::kFlag);
   }
-  if (number_set(all, "plan.virtual_stages", 1) > 1) all.emplace_back("plan.schedule=interleaved");
   return all;
 }
 
-Changes ScenarioArguments::flags_and_sets() const {
-  Changes all = changes_of_flags();
-  all.insert(all.end(), question_.sets.begin(), question_.sets.end());
-  return all;
+Draft ScenarioArguments::given() const {
+  Draft job = draft_of_flags();
+  job.set(question_.sets, ValueOrigin::kSet);
+  return job;
+}
+
+Draft ScenarioArguments::given_job(const Library& library) const {
+  Draft job = given();
+  job.open(name(), library);
+  return job;
 }
 
 std::string ScenarioArguments::topology_for(const std::string& flag, const Library& library) const {
   if (leaves_open("topology"))
     throw Error(ErrorKind::kUsage, flag + " needs one cluster; add --topology");
-  Changes changes = flags_and_sets();
-  std::erase_if(changes, std::not_fn(overrides_within("topology")));
-  return topology_argument({name().empty() ? "{}" : name(), changes}, library);
+  return part_argument(given_job(library), library, "topology");
 }
 
 std::int64_t ScenarioArguments::gpus_of_nodes(const Library& library) const {
   if (cluster_.nodes == 0) return 0;
   return cluster_.gpus_of_nodes(topology_for("--nodes", library), library);
-}
-
-std::int64_t ScenarioArguments::stated_gpus(const Library& library) const {
-  if (cluster_.nodes > 0) return gpus_of_nodes(library);
-  if (const auto text = value_set(flags_and_sets(), "num_gpus"))
-    return number_of<std::int64_t>(*text).value_or(0);
-  if (name().empty()) return 0;
-  const auto gpus =
-      open_own_or_named(name(), library, &Library::scenario_file).root().member("num_gpus");
-  return gpus ? gpus->as_integer().value_or(0) : 0;
 }
 
 VariedNetwork ScenarioArguments::changes_of_cluster(const Library& library,
@@ -386,28 +355,25 @@ VariedNetwork ScenarioArguments::changes_of_cluster(const Library& library,
   // A search over GPU counts passes num_gpus = 1 as a placeholder. In that case, size the network
   // by the GPU count in the flags or the scenario.
   const std::string topology = topology_for(cluster_.given_flag(), library);
-  VariedNetwork cluster = cluster_.changes_of(
-      topology, num_gpus > 1 ? num_gpus : stated_gpus(library), question_.sets, library);
+  if (num_gpus <= 1)
+    num_gpus =
+        cluster_.nodes > 0 ? gpus_of_nodes(library) : given_job(library).count("num_gpus", 0);
+  VariedNetwork cluster = cluster_.changes_of(topology, num_gpus, question_.sets, library);
   if (cluster_.nodes == 0) return cluster;
-  if (value_set(changes_of_flags(), "num_gpus"))
+  if (draft_of_flags().is_given("num_gpus"))
     throw Error(ErrorKind::kUsage, "give --nodes or --gpus, not both");
   cluster.changes.push_back("num_gpus=" + std::to_string(gpus_of_nodes(library)));
   return cluster;
 }
 
 bool ScenarioArguments::has_flags() const {
-  return !changes_of_flags().empty() || !cluster_.given_flag().empty() || tokens_ ||
+  return !draft_of_flags().overrides().empty() || !cluster_.given_flag().empty() || tokens_ ||
          question_.accumulation_steps > 0 || !question_.tokenizer.empty();
 }
 
 ScenarioSource ScenarioArguments::stated_source(const Library& library) const {
-  // Only resolve() reads a model's size or Hub name, a data set, and the sides of an image.
-  if (has_flags() || name().empty() ||
-      overrides_any(question_.sets, "model training.lengths training.images.pixels"))
-    return with_tokens(workload(library), tokens_).source();
-  ScenarioSource source = changed_source(name(), library, question_.sets);
-  if (!is_quiet_) warn_of_unknown_removals(question_.sets, source, library);
-  return source;
+  if (!has_flags() && question_.sets.empty() && !name().empty()) return {Draft(name(), library)};
+  return with_tokens(workload(library), tokens_).source();
 }
 
 ScenarioSource ScenarioArguments::source(const Library& library, std::int64_t num_gpus) const {
@@ -417,10 +383,10 @@ ScenarioSource ScenarioArguments::source(const Library& library, std::int64_t nu
   for (const Note& note : cluster.notes)
     assume_and_print(source, note.code, note.text, note.fields);
   warn_of_unknown_removals(question_.sets, source, library);
-  if (!tokens_) warn_of_unused_failures(flags_and_sets(), source, num_gpus, library);
+  if (!tokens_) warn_of_unused_failures(source, num_gpus, library);
   if (!batch_size_.empty())
     assume_and_print(source, "batch_size_meaning",
-                     std::string("taking --batch-size as ") + (is_fine_tuning(changes_of_flags())
+                     std::string("taking --batch-size as ") + (is_batch_per_gpu(draft_of_flags())
                                                                    ? "--mbs, the batch of one GPU"
                                                                    : "--global-batch-size"),
                      {{"batch_size", batch_size_}});
@@ -429,31 +395,16 @@ ScenarioSource ScenarioArguments::source(const Library& library, std::int64_t nu
 
 ScenarioSource ScenarioArguments::resolved(const Library& library, std::int64_t num_gpus,
                                            const Changes& of_cluster) const {
+  // In a search, plan flags such as --tp influence the defaults, but are no plan of the user's.
+  // With
+  // --set and without a file, the user has a plan anyway, whose fields may depend on the flags.
+  Draft flags = draft_of_flags();
+  if (fixes_plan_ && !name().empty()) flags.reset_if(is_of_plan);
+  flags.set(of_cluster);
   Question question = question_;
-  question.flags = changes_of_flags();
-  std::ranges::copy(of_cluster, std::back_inserter(question.flags));
+  question.flags = flags.changes();
   question.num_gpus = num_gpus;
   question.tokens = tokens_.value_or(0);
-  if (!fixes_plan_) return resolve_and_print_notes(std::move(question), library, is_quiet_);
-  // In a search, plan flags such as --tp influence the scenario's defaults, so resolve the scenario
-  // with them. Remove them afterwards, so that the search does not treat them as a complete plan
-  // from the user.
-  Changes fixed = spelled_out(question.flags);
-  std::erase_if(fixed, std::not_fn(is_plan_change));
-  if (!question.scenario.empty()) std::erase_if(question.flags, is_plan_change);
-  // With --set, the user has a plan anyway, whose fields may depend on the flags.
-  if (question.scenario.empty() && std::ranges::any_of(question.sets, is_plan_change))
-    fixed.clear();
-  ScenarioSource source = resolve_and_print_notes(std::move(question), library, is_quiet_);
-  for (const std::string& change : fixed) std::erase(source.changes, change);
-  return source;
-}
-
-WorkloadKind ScenarioArguments::kind(const Library& library) const {
-  return kind_of(question_.scenario, flags_and_sets(), library);
-}
-
-ScenarioSource resolve_and_print_notes(Question question, const Library& library, bool is_quiet) {
   std::optional<Activity> activity;
   question.on_work = [&](const std::string& work) {
     if (activity)
@@ -463,9 +414,13 @@ ScenarioSource resolve_and_print_notes(Question question, const Library& library
   };
   question.on_note = [&](const Note& note) {
     activity.reset();
-    if (!is_quiet) print_note(note);
+    if (!is_quiet_) print_note(note);
   };
-  return resolve(question, library);
+  ScenarioSource source = resolve(question, library);
+  if (fixes_plan_ && name().empty() && !Draft(question_.sets).names("plan.*"))
+    source.reset_if(
+        [](const Override& one) { return is_of_plan(one) && one.origin != ValueOrigin::kProgram; });
+  return source;
 }
 
 }  // namespace stepcast::cli

@@ -3,6 +3,8 @@
 
 #include <deque>
 #include <string>
+#include <type_traits>
+#include <utility>
 #include <vector>
 
 #include "sim/apps/choose/search/economies.h"
@@ -35,10 +37,6 @@ const Option& declare_measured(Options& options, std::vector<std::string>& paths
 /// Prints an assumption, and adds it to the notes of `source`.
 void assume_and_print(ScenarioSource& source, std::string_view code, std::string text,
                       MessageFields fields = {}, std::string option = {});
-/// Calls resolve() to turn `question` into a scenario, and shows progress meanwhile. Prints the
-/// resulting assumptions and warnings unless `is_quiet` is set.
-ScenarioSource resolve_and_print_notes(Question question, const Library& library,
-                                       bool is_quiet = false);
 
 class ScenarioArguments {
  public:
@@ -65,27 +63,29 @@ class ScenarioArguments {
   /// nor a model and a topology.
   ScenarioSource source(const Library& library, std::int64_t num_gpus = 0) const;
   /// Returns the scenario for a command that predicts nothing. It includes --tokens, and a file
-  /// without flags gets no notes about predictions.
+  /// without overrides gets no notes about predictions.
   ScenarioSource stated_source(const Library& library) const;
   Workload workload(const Library& library, std::int64_t num_gpus = 0) const {
     return {source(library, num_gpus), library};
   }
   /// Returns the kind of workload: a model with a parallelism plan, a captured training script or
   /// an RL job. Reads the scenario file, but not the files that it references.
-  WorkloadKind kind(const Library& library) const;
+  WorkloadKind kind(const Library& library) const { return kind_of(given_job(library)); }
   Scenario load(const Library& library) const { return source(library).load(library); }
 
-  /// Returns a copy in which the boolean flag `name`, such as "--qlora", is set and all other flags
-  /// for the same scenario field are cleared. The copy does not print the defaults that it assumes.
-  ScenarioArguments with_switch(const std::string& name) const;
-  /// Returns a copy that has the topology `name` if neither a scenario nor a flag gives one.
-  ScenarioArguments with_default_topology(const std::string& name) const;
-  /// Returns a copy for the scenario `name`, with the same flags.
-  ScenarioArguments with_name(std::string name) const {
+  /// Returns a copy in which a member of the question has another value, as in
+  /// with(&Question::scenario, name).
+  template <typename Member>
+  ScenarioArguments with(Member Question::*member, std::type_identity_t<Member> value) const {
     ScenarioArguments changed = *this;
-    changed.question_.scenario = std::move(name);
+    changed.question_.*member = std::move(value);
     return changed;
   }
+  /// Returns a copy in which the flag `name` has the value `text`, or is set if it is a switch such
+  /// as "--qlora". All other flags for the same field are cleared.
+  ScenarioArguments with_flag(const std::string& name, const std::string& text = "") const;
+  /// Returns a copy that has the topology `name` if neither a scenario nor a flag gives one.
+  ScenarioArguments with_default_topology(const std::string& name) const;
   /// Returns `settings`, and the further ones with which these arguments describe `wanted`. Without
   /// a scenario file, defaults such as the batch would otherwise follow the changed plan.
   Changes settings_for(const Scenario& wanted, Changes settings) const;
@@ -93,21 +93,6 @@ class ScenarioArguments {
   ScenarioArguments quietly() const {
     ScenarioArguments changed = *this;
     changed.is_quiet_ = true;
-    return changed;
-  }
-  /// Returns a copy in which the flag `name`, such as "--stack", has the value `text`.
-  ScenarioArguments with_flag(const std::string& name, std::string text) const;
-  /// Returns a copy that keeps the default parallelism plan, even if it is slow or does not fit in
-  /// memory.
-  ScenarioArguments with_default_plan() const;
-  /// Returns a copy that corrects predictions with the measured step time in the scenario file, as
-  /// if that run were given with --measured.
-  ScenarioArguments with_stated_run() const;
-  /// Returns a copy that prints no verdicts on measured runs, because the command's answer has
-  /// them.
-  ScenarioArguments showing_verdicts() const {
-    ScenarioArguments changed = *this;
-    changed.question_.shows_verdicts = true;
     return changed;
   }
   /// Returns the plan fields that the user has fixed with flags such as --tp (see
@@ -118,26 +103,22 @@ class ScenarioArguments {
   const std::optional<double>& tokens() const { return tokens_; }
   /// Removes the flag `name`, such as "--price", and returns its text, which is empty if not given.
   std::string take_flag(const std::string& name);
-  /// Declares that several clusters are compared, so that --measured does not assume that a run
-  /// used the first of them.
-  void compare_several_clusters() { question_.has_several_clusters = true; }
   /// Declares the topologies that are compared, and limits --profile to those with its GPU. Throws
   /// Error(kInput) if none has it.
   void compare_topologies(const std::vector<std::string>& names, const Library& library);
-  /// Declares that a search will choose the GPU count, so that the default batch size does not
-  /// depend on that count.
-  void leave_size_open(OpenSize size) { question_.open_size = size; }
 
   /// Returns whether a flag other than --set, --profile and --measured describes the job.
   bool has_flags() const;
   bool has_measured() const { return !question_.measured.empty(); }
   const ClusterArguments& cluster() const { return cluster_; }
+  /// Returns the values of the flags and of --set, without the file and without defaults.
+  Draft given() const;
   /// Returns whether a flag or --set gives the field `path`.
-  bool sets(const std::string& path) const;
+  bool sets(const std::string& path) const { return given().is_given(path); }
   const Changes& set_values() const { return question_.sets; }  ///< the values of --set
   /// Returns true if no scenario file is given and neither a flag nor --set specifies the field
   /// `path`.
-  bool leaves_open(const std::string& path) const;
+  bool leaves_open(const std::string& path) const { return name().empty() && !sets(path); }
   /// Returns the memory-saving settings that a search may enable: those that the user has not set
   /// explicitly.
   std::vector<Economy> open_economies() const;
@@ -154,13 +135,13 @@ class ScenarioArguments {
 
   void declare_flags(const char* group, Options& options);
   void declare_accumulation(Options& options);
-  Changes changes_of_flags() const;
-  Changes flags_and_sets() const;
+  Draft draft_of_flags() const;
+  /// Returns given(), laid over the scenario.
+  Draft given_job(const Library& library) const;
+  bool is_batch_per_gpu(Draft of_flags) const;
   /// Returns the scenario overrides for --gpus-per-node, --network and --nodes, which depend on the
   /// topology.
   VariedNetwork changes_of_cluster(const Library& library, std::int64_t num_gpus) const;
-  /// Returns the number of GPUs that the flags or the scenario specify, or 0 if neither does.
-  std::int64_t stated_gpus(const Library& library) const;
   std::string topology_for(const std::string& flag, const Library& library) const;
   ScenarioSource resolved(const Library& library, std::int64_t num_gpus,
                           const Changes& of_cluster) const;

@@ -309,13 +309,14 @@ void check_outputs(const LiveArguments& arguments, const LiveRanks& ranks) {
 ScenarioSource live_source(const LiveArguments& arguments, const Library& library) {
   ScenarioArguments typed = arguments.job;
   if (arguments.compare && typed.leaves_open("model"))
-    typed = typed.with_name(arguments.device == "cuda" ? "live-gpu-125m" : "live-small-dp2");
+    typed = typed.with(&Question::scenario,
+                       arguments.device == "cuda" ? "live-gpu-125m" : "live-small-dp2");
   if (arguments.device == "cpu") typed = typed.with_default_topology("cpu-2");
   if (typed.leaves_open("model") || typed.leaves_open("topology"))
     throw Error(ErrorKind::kUsage,
                 "a scenario is required, such as live-tiny-dp2; or give --model and --topology, "
                 "such as your GPU or cpu-2");
-  ScenarioArguments job = typed.quietly().with_default_plan();
+  ScenarioArguments job = typed.quietly().with(&Question::fits_plan, false);
   if (job.leaves_open("stack"))
     job = job.with_flag("--stack",
                         runs_on_cpus(job.load(library)) ? "stepcast-live" : "stepcast-live-gpu");

@@ -289,13 +289,13 @@ LocalScenario load_local_scenario(ScenarioSource source, const DeviceChoice& cho
   // --profile describes this machine's device, so it applies only after the scenario has been
   // moved.
   Changes profile;
-  const auto is_of_profile = overrides_within("device_profile");
-  std::ranges::copy_if(source.changes, std::back_inserter(profile), is_of_profile);
-  std::erase_if(source.changes, is_of_profile);
+  for (const Override& one : source.overrides())
+    if (one.is_within("device_profile")) profile.push_back(one.text());
+  source.reset("device_profile");
   ScenarioSource last_loaded;
   const auto load = [&](const Changes& changes) {
     ScenarioSource changed = source;
-    changed.changes.insert(changed.changes.end(), changes.begin(), changes.end());
+    changed.set(changes);
     Scenario scenario = changed.load(library);
     last_loaded = std::move(changed);
     return scenario;

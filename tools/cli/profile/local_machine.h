@@ -4,7 +4,7 @@
 #include <functional>
 #include <string>
 
-#include "sim/question/defaults.h"
+#include "sim/scenario/draft/draft.h"
 #include "sim/scenario/scenario.h"
 
 namespace stepcast::cli {

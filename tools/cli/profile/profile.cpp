@@ -19,6 +19,7 @@
 #include "sim/base/text/text_wrap.h"
 #include "sim/capture/profiled_calls.h"
 #include "sim/question/workload.h"
+#include "sim/scenario/written_out.h"
 #include "sim/stepcast.h"
 #include "tools/cli/capture/profile_record.h"
 #include "tools/cli/commands.h"
@@ -346,7 +347,7 @@ std::vector<std::string> typed_job_words(const ProfileArguments& arguments,
 
 /// Applies the flags of a job to the scenario of --for, or makes a scenario of them.
 void resolve_profiled_job(ProfileArguments& arguments, const Options& options) {
-  ScenarioArguments job = arguments.job.with_name(arguments.scenario);
+  ScenarioArguments job = arguments.job.with(&Question::scenario, arguments.scenario);
   if (arguments.overlap) arguments.overlapping.stack = job.take_flag("--stack");
   if (!job.has_flags() && job.set_values().empty()) return;
   const Library library = find_library();
@@ -362,7 +363,7 @@ void resolve_profiled_job(ProfileArguments& arguments, const Options& options) {
                 "--device cpu; --stack alone requires --overlap");
   warn_of_flags(kWholeRunFlags, "a profile", options);
   arguments.job_words = typed_job_words(arguments, options);
-  arguments.scenario = job.stated_source(library).as_argument(library);
+  arguments.scenario = scenario_argument(job.stated_source(library), library);
 }
 
 int profile_command(const ProfileArguments& arguments, const Options& options) {
@@ -413,7 +414,7 @@ void require_gpu_for_its_options(const ProfileArguments& arguments,
 
 ProfiledScenario load_profiled(const std::string& scenario, const std::vector<std::string>& changes,
                                const Library& library) {
-  if (kind_of(scenario, changes, library) != WorkloadKind::kRl)
+  if (!Draft(scenario, library, changes).has("rl"))
     return {.scenario = load_changed_scenario(scenario, library, changes)};
   const RlScenario rl = load_rl_scenario(scenario, library, changes);
   const RlWork work = rl_work(rl);

@@ -24,9 +24,10 @@
 #include "sim/base/text/time_units.h"
 #include "sim/predict/load/load_scenario.h"
 #include "sim/predict/result/money.h"
-#include "sim/scenario/changes/overrides.h"
+#include "sim/scenario/draft/draft.h"
 #include "sim/scenario/gpus/gpu_catalog.h"
 #include "sim/scenario/resolve.h"
+#include "sim/scenario/written_out.h"
 #include "sim/topology/device_labels.h"
 #include "tools/cli/capture/recapture.h"
 #include "tools/cli/commands.h"
@@ -279,23 +280,22 @@ Workloads complete_question(OfferQuestion& question, const SearchArguments& argu
     if (question.offers.empty() ||
         std::ranges::adjacent_find(question.offers, std::not_equal_to(), &Offer::topology) !=
             question.offers.end())
-      scenario.compare_several_clusters();
+      scenario = scenario.with(&Question::has_several_clusters, true);
   }
   if (question.searches_sizes || question.limits.any())
-    scenario.leave_size_open({question.tokens.value_or(0)});
+    scenario = scenario.with(&Question::has_open_size, true);
   const std::int64_t gpus = question.searches_sizes ? 1 : arguments.max_gpus();
   ScenarioSource source =
       (question.keeps_topology ? scenario : scenario.with_default_topology(topologies.usual()))
           .source(library, gpus);
   for (Note& warning : warnings) source.notes.add(std::move(warning));
-  for (const std::string& change : source.changes)
-    if (!question.keeps_topology && Override(change).is_inside("topology"))
+  for (const Override& change : source.overrides())
+    if (!question.keeps_topology && change.is_inside("topology"))
       throw Error(
           ErrorKind::kUsage,
-          "--set " + change +
+          "--set " + change.text() +
               ": the compared clusters would ignore it; use --topology, or compare topology files");
-  if (!question.keeps_topology &&
-      value_set(source.changes, "device_profile").value_or("null") != "null")
+  if (!question.keeps_topology && source.is_given("device_profile") && source.has("device_profile"))
     throw Error(ErrorKind::kInput,
                 "the device profile in a folder of --measured cannot apply to a comparison of "
                 "clusters; use --topology, or give that file to --profile instead",
@@ -305,14 +305,14 @@ Workloads complete_question(OfferQuestion& question, const SearchArguments& argu
     return gpus > 0 && scenario.name().empty() ? workload.loadable_on(gpus) : workload;
   };
   Workloads workloads{.usual = workload_of(std::move(source))};
-  question.scenario = workloads.usual.source().as_argument(library);
+  question.scenario = scenario_argument(workloads.usual.source(), library);
   if (!topologies.with_bf16.empty() && !topologies.without_bf16.empty() &&
       scenario.leaves_open("training.precision")) {
     workloads.fp16 = workload_of(scenario.quietly()
                                      .with_default_topology(topologies.without_bf16.front())
                                      .source(library, gpus));
     question.fp16_topologies = topologies.without_bf16;
-    question.fp16_scenario = workloads.fp16->source().as_argument(library);
+    question.fp16_scenario = scenario_argument(workloads.fp16->source(), library);
   }
   if (question.keeps_topology) question.offers = {own_offer(workloads.usual.trainer(1))};
   if (!question.offers.empty() && std::ranges::none_of(question.offers, &Offer::has_price))

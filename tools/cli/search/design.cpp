@@ -10,8 +10,8 @@
 #include "sim/base/output/output_path.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/words.h"
-#include "sim/question/measurements.h"
 #include "sim/scenario/resolve.h"
+#include "sim/scenario/written_out.h"
 #include "tools/cli/commands.h"
 #include "tools/cli/common/answer.h"
 #include "tools/cli/common/memory_fit.h"
@@ -26,7 +26,7 @@ std::vector<Workload> workloads_to_design_for(const SearchArguments& arguments,
                                               const Library& library) {
   std::vector<Workload> workloads;
   for (const std::string& name : names) {
-    const ScenarioArguments job = arguments.scenario.with_name(name);
+    const ScenarioArguments job = arguments.scenario.with(&Question::scenario, name);
     if (is_study(name) || job.kind(library) != WorkloadKind::kDescribed)
       throw Error(ErrorKind::kUnsupported,
                   (name.empty() ? "" : name + ": ") +
@@ -79,13 +79,14 @@ std::int64_t gpus_to_connect(const SearchArguments& arguments,
 DesignQuestion design_question(const SearchArguments& arguments,
                                const std::vector<std::string>& names,
                                const std::vector<Workload>& workloads, const Library& library) {
-  DesignQuestion question{.jobs = {},
-                          .topology = topology_argument(workloads.front().source(), library),
-                          .num_gpus = gpus_to_connect(arguments, workloads),
-                          .limits = arguments.design_limits,
-                          .within = arguments.offer_question().fabric_margin,
-                          .effort = arguments.effort,
-                          .exhaustive = arguments.exhaustive};
+  DesignQuestion question{
+      .jobs = {},
+      .topology = part_argument(workloads.front().source(), library, "topology"),
+      .num_gpus = gpus_to_connect(arguments, workloads),
+      .limits = arguments.design_limits,
+      .within = arguments.offer_question().fabric_margin,
+      .effort = arguments.effort,
+      .exhaustive = arguments.exhaustive};
   if (question.topology.empty())
     throw Error(ErrorKind::kUsage,
                 names.front() + " has no topology to take the nodes from; add --topology");
@@ -94,14 +95,15 @@ DesignQuestion design_question(const SearchArguments& arguments,
     question.jobs.push_back({names[job].empty() || names[job].starts_with('{')
                                  ? "job " + std::to_string(job + 1)
                                  : names[job],
-                             workloads[job].source().as_argument(library), shares[job]});
+                             scenario_argument(workloads[job].source(), library), shares[job]});
   for (const std::string& word : arguments.networks)
     question.kinds.push_back(&network_kind_named(word, "--networks"));
   // The jobs share their search options, so the lowest limit applies to all.
   double usable = 1;
   for (std::size_t job = 0; job < names.size(); ++job)
-    usable = std::min(
-        usable, assume_usable_memory(arguments.scenario.with_name(names[job]), workloads[job]));
+    usable = std::min(usable,
+                      assume_usable_memory(arguments.scenario.with(&Question::scenario, names[job]),
+                                           workloads[job]));
   question.options_for = [&arguments, usable](const Scenario& scenario) {
     SearchOptions options = arguments.search_options(scenario, usable);
     // With --design-network, --exhaustive applies to the network designs, not to the parallelism

@@ -8,8 +8,9 @@
 #include "sim/apps/html/pages/fabrics_page.h"
 #include "sim/base/named_by.h"
 #include "sim/predict/load/load_scenario.h"
-#include "sim/scenario/changes/overrides.h"
+#include "sim/scenario/draft/draft.h"
 #include "sim/scenario/references.h"
+#include "sim/scenario/written_out.h"
 #include "tools/cli/commands.h"
 #include "tools/cli/common/progress.h"
 #include "tools/cli/search/arguments.h"
@@ -68,12 +69,12 @@ Workload compared_workload(const SearchArguments& arguments, const Library& libr
   ScenarioArguments scenario = arguments.scenario.with_default_topology(names.front());
   const bool has_one_gpu = have_one_gpu(named_topologies(arguments, library));
   scenario.compare_topologies(names, library);
-  if (!has_one_gpu) scenario.compare_several_clusters();
+  if (!has_one_gpu) scenario = scenario.with(&Question::has_several_clusters, true);
   Workload workload = scenario.workload(library, arguments.max_gpus());
   // If the topologies have different GPUs, load the scenario just to validate it. This throws if
   // the scenario has calibration profiles that are valid only for its original GPU.
   if (!has_one_gpu)
-    load_open_scenario_on(names.front(), workload.source().as_argument(library), library, 1);
+    load_open_scenario_on(names.front(), scenario_argument(workload.source(), library), library, 1);
   return workload;
 }
 
@@ -105,7 +106,7 @@ int search_networks(const SearchArguments& arguments, const Library& library) {
   const std::vector<std::string>& names = arguments.topologies;
   const Workload workload = compared_workload(arguments, library);
   const std::string cluster_flag = arguments.scenario.cluster().given_flag();
-  for (const std::string& change : workload.source().changes)
+  for (const std::string& change : workload.source().changes())
     if (!names.empty() && Override(change).is_inside("topology"))
       throw Error(
           ErrorKind::kUsage,
@@ -116,7 +117,7 @@ int search_networks(const SearchArguments& arguments, const Library& library) {
                     ": the compared topologies would ignore it; remove it, or use --topology");
   OfferQuestion question = arguments.offer_question();
   arguments.limit_memory(question, workload);
-  question.scenario = workload.source().as_argument(library);
+  question.scenario = scenario_argument(workload.source(), library);
   const LaunchOptions launch = arguments.launch_options(workload, 1);
   const NetworkSearch result = search_networks_with_progress(question, arguments, library);
   const FabricComparison& networks = result.comparison;

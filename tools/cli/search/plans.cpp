@@ -143,8 +143,8 @@ std::string answer_why(const std::string& pattern, const std::vector<OpenScenari
 }  // namespace
 
 int search_plans(const SearchArguments& arguments, const Library& library) {
-  ScenarioSource source =
-      arguments.scenario.with_stated_run().source(library, arguments.max_gpus());
+  ScenarioSource source = arguments.scenario.with(&Question::learns_from_scenario, true)
+                              .source(library, arguments.max_gpus());
   if (arguments.scenario.tokens() && arguments.gpus.empty() &&
       arguments.scenario.leaves_open("num_gpus"))
     assume_and_print(source, "fixed_gpu_count",
@@ -178,7 +178,7 @@ int search_plans(const SearchArguments& arguments, const Library& library) {
     const FoundPlan& selected = *rows[row].plan;
     if (questions.size() == 1 && result.own && !rows[row].is_own)
       if (const std::string keys = in_keys_of_file(
-              workload.source().scenario, library, first,
+              workload.source().name(), library, first,
               settings_between(first, with_found_plan(result.questions.front(), selected.plan)));
           !keys.empty())
         document.optional(Need::kHigh)

@@ -25,13 +25,13 @@ Workload rl_workload(const SearchArguments& arguments, const ScenarioArguments& 
 /// Tries --lora, --qlora and QLoRA with Unsloth in turn. Returns the flags of the first variant
 /// that fits in memory, or "".
 std::string flags_that_fit(const SearchArguments& arguments, const Library& library) {
-  const ScenarioArguments& asked = arguments.scenario;
+  const ScenarioArguments asked = arguments.scenario.quietly();
   std::vector<std::pair<std::string, ScenarioArguments>> changes;
   if (!asked.sets("training.base_weights"))
-    changes.emplace_back("--lora", asked.with_switch("--lora"));
-  changes.emplace_back("--qlora", asked.with_switch("--qlora"));
+    changes.emplace_back("--lora", asked.with_flag("--lora"));
+  changes.emplace_back("--qlora", asked.with_flag("--qlora"));
   changes.emplace_back("--qlora --stack unsloth",
-                       asked.with_switch("--qlora").with_flag("--stack", "unsloth"));
+                       asked.with_flag("--qlora").with_flag("--stack", "unsloth"));
   RlSearchOptions options = arguments.workload_options().rl;
   options.plans = 1;
   for (const auto& [flags, changed] : changes) try {

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "sim/apps/html/pages/document_page.h"
+#include "sim/scenario/written_out.h"
 #include "tools/cli/capture/script_tuning.h"
 #include "tools/cli/commands.h"
 #include "tools/cli/search/arguments.h"
@@ -16,7 +17,7 @@ int search_script_arguments(const SearchArguments& arguments, const Library& lib
   std::optional<double> headroom;
   if (arguments.declared->is_given("--headroom")) headroom = arguments.headroom / 100;
   const auto [tuning, changes] = tune_script(
-      workload.source().as_argument(library), fields,
+      scenario_argument(workload.source(), library), fields,
       {.goal = goal_named(arguments.goal), .within = arguments.within / 100}, library, headroom);
   const std::size_t row = arguments.selected_row(*tuning.chosen, changes.size());
   if (!tuning.predictions[row].report)

@@ -9,7 +9,7 @@
 #include "sim/base/text/number_suffix.h"
 #include "sim/plan/fields/fields.h"
 #include "sim/plan/schedules/schedules.h"
-#include "sim/scenario/changes/overrides.h"
+#include "sim/scenario/draft/draft.h"
 #include "sim/scenario/resolve.h"
 #include "tools/cli/serve/page_names.h"
 
@@ -47,7 +47,7 @@ bool is_library_name(const std::string& value) {
   const std::vector<std::string> names = split_at(value, ",");
   return !names.empty() && std::ranges::all_of(names, [](const std::string& name) {
     return is_short_plain_value(name) &&
-           !is_path(value_set({"stack=" + name}, "stack").value_or(""));
+           !is_path(Draft(Changes{"stack=" + name}).get("stack").value_or(""));
   });
 }
 

@@ -13,7 +13,7 @@
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
 #include "sim/base/words.h"
-#include "sim/scenario/changes/overrides.h"
+#include "sim/scenario/draft/draft.h"
 #include "tools/cli/common/answer.h"
 #include "tools/cli/common/launch_arguments.h"
 #include "tools/cli/serve/page_arguments.h"
@@ -249,8 +249,9 @@ void PageSession::repair(Fields& request, JsonWriter& response) {
   request.problems().raise_if_any();
   std::vector<PlanEdit> edits;
   for (const std::string& path : fields->keys())
-    edits.push_back(
-        {path, value_set({path + "=" + json_or_text(*fields->member(path))}, path).value_or("")});
+    edits.push_back({path, Draft(Changes{path + "=" + json_or_text(*fields->member(path))})
+                               .get(path)
+                               .value_or("null")});
   const PageJob& first = job_with_scenario(number);
   const EditedPlan repaired = edit_plan(first.child->path(first.action->saves_to), edits, library_);
   response.key("followed");

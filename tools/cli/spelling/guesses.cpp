@@ -75,9 +75,7 @@ bool lists_values(const std::string& value) {
 
 /// Returns the number of GPUs that --gpus or --nodes gives, or 0.
 std::int64_t typed_gpu_count(const std::vector<std::string>& words) {
-  const auto count = [&](std::string_view flags) {
-    return number_set({"num_gpus=" + word_after(words, flags)}, "num_gpus", 0);
-  };
+  const auto count = [&](std::string_view flags) { return gpu_count_in(word_after(words, flags)); };
   const ClusterArguments cluster{count("--nodes --nnodes --num-nodes"), count("--gpus-per-node"),
                                  ""};
   const std::string topology = word_after(words, "--topology --cluster");

@@ -13,7 +13,8 @@
 #include "sim/predict/load/load_scenario.h"
 #include "sim/predict/result/money.h"
 #include "sim/report/owned_cost.h"
-#include "sim/scenario/changes/overrides.h"
+#include "sim/scenario/draft/draft.h"
+#include "sim/scenario/draft/rules.h"
 #include "sim/scenario/scenario_reader.h"
 #include "sim/scenario/written_out.h"
 
@@ -40,15 +41,15 @@ OpenScenario open(const Question& question, const Library& library) {
 SearchResult search_with_varied_values(const OpenScenario& scenario, const Changes& changes,
                                        SearchOptions options) {
   const Plan& own = scenario.scenario.plan;
-  std::erase_if(options.economies, [&](const Economy& economy) {
-    return std::ranges::any_of(changes, overrides_within(economy.field));
-  });
+  const Draft given(changes);
+  std::erase_if(options.economies,
+                [&](const Economy& economy) { return given.touches(economy.field); });
   Plan searched = own;
   searched.stages = for_any_stages(own.stages);
   std::vector<const FieldRow<Plan>*> varied;
   for (const FieldRow<Plan>& row : plan_fields()) {
     const std::string path = "plan." + std::string(row.spec.key);
-    if (!row.get || !sets_within(changes, path)) continue;
+    if (!row.get || !given.gives(path)) continue;
     if (row.spec.pinnable)
       options.pattern.pin(row.spec.key);
     else if (row.get(searched) != row.get(own))
@@ -147,7 +148,9 @@ std::string answer_to(const Question& question, const Library& library,
 
 Question study_question(const Study& study, const Library& library, std::size_t number) {
   const Changes changes = study.changes(number);
-  return {number, write_out(study.scenario, library, changes).text, changes};
+  Draft job(study.scenario, library, changes);
+  add_implied_values(job);
+  return {number, write_out(job, library).text, changes};
 }
 
 /// Throws the first error if no configuration of any shard can be loaded with the search options.

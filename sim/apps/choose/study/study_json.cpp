@@ -5,7 +5,7 @@
 
 #include "sim/apps/choose/study/study.h"
 #include "sim/base/json_fields.h"
-#include "sim/scenario/changes/overrides.h"
+#include "sim/scenario/draft/draft.h"
 #include "sim/scenario/resolve.h"
 
 namespace stepcast {

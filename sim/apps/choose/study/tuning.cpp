@@ -14,6 +14,7 @@
 #include "sim/base/text/shown_unit.h"
 #include "sim/report/answer_parts.h"
 #include "sim/report/owned_cost.h"
+#include "sim/scenario/draft/rules.h"
 #include "sim/scenario/written_out.h"
 #include "sim/stepcast.h"
 
@@ -54,9 +55,11 @@ void predict_one(TunedPrediction& tuned, const Tuning& tuning, const Library& li
       tuned.changes = network.changes = std::move(varied.changes);
       network.notes = std::move(varied.notes);
     }
+    const Draft job = tuning.options.job.value_or(Draft(tuning.scenario, library));
     const Scenario scenario = tuning.options.load
                                   ? tuning.options.load(tuned.values)
-                                  : load_changed_scenario(tuning.scenario, library, tuned.changes);
+                                  : load_changed_scenario(tuning.scenario, library,
+                                                          with_implied_values(job, tuned.changes));
     Report report = predict(scenario).report;
     if (report.fit == Fit::kDoesNotFit)
       throw Error(ErrorKind::kInfeasible,

@@ -20,6 +20,7 @@
 #include "sim/base/document/document.h"
 #include "sim/base/messages/note.h"
 #include "sim/predict/result/step_report.h"
+#include "sim/scenario/draft/draft.h"
 #include "sim/scenario/scenario.h"
 
 namespace stepcast {
@@ -48,6 +49,8 @@ struct TuningOptions {
   double headroom = 0;
   /// The user's fixed overrides, which the scenario already includes.
   std::vector<std::string> sets = {};
+  /// The draft from which the scenario was written. It decides what the varied values imply.
+  std::optional<Draft> job = {};
 };
 
 /// Returns the metric that `goal` minimizes: the seconds, dollars or joules needed to train on

@@ -17,7 +17,7 @@
 #include "sim/base/text/number_suffix.h"
 #include "sim/base/words.h"
 #include "sim/predict/load/load_scenario.h"
-#include "sim/scenario/changes/overrides.h"
+#include "sim/scenario/draft/draft.h"
 #include "sim/scenario/written_out.h"
 
 namespace stepcast {
@@ -166,7 +166,7 @@ VariedNetwork varied_network(const VariedScenario& varied, const Library& librar
         resize_network(NetworkEdit(topology_text(root), library, of_network, varied.sets), variant);
     if (const auto placement = root.member("placement");
         placement && placement->is_object() && placement->member("nodes") &&
-        !variant.nvlink_domain.empty() && overrides_any(network.changes, "topology.node.gpus"))
+        !variant.nvlink_domain.empty() && Draft(network.changes).names("topology.node.gpus"))
       throw Error(ErrorKind::kUsage, "--vary nvlink_domain=" + variant.nvlink_domain +
                                          ": cannot regroup the nodes that placement.nodes lists "
                                          "by number; remove that list");

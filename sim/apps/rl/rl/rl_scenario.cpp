@@ -98,15 +98,6 @@ RlScenario read_rl_scenario(const JsonValue& root, const Library& library) {
 
 }  // namespace
 
-bool is_rl_scenario(const std::string& scenario, const Library& library,
-                    std::span<const std::string> changes) {
-  const Changes given(changes.begin(), changes.end());
-  if (value_set(given, "rl") == "null") return false;
-  return sets_within(given, "rl") ||
-         (!scenario.empty() &&
-          open_own_or_named(scenario, library, &Library::scenario_file).root().member("rl"));
-}
-
 RlScenario load_rl_scenario(const std::string& scenario, const Library& library,
                             std::span<const std::string> changes) {
   const JsonValue root = open_own_or_named(scenario, library, &Library::scenario_file).root();

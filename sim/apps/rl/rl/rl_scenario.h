@@ -21,11 +21,6 @@ struct RlScenario {
   std::int64_t engine_gpus() const { return rl.pool_gpus > 0 ? rl.pool_gpus : trainer.num_gpus; }
 };
 
-/// Returns whether the scenario has an `rl` object once the overrides `changes` are applied.
-/// `scenario` is a name, a path or JSON text.
-bool is_rl_scenario(const std::string& scenario, const Library& library,
-                    std::span<const std::string> changes = {});
-
 /// Loads a reinforcement learning (RL) scenario and applies the overrides `changes`. The scenario
 /// need not have a parallelism plan. Throws an Error(kInput) that lists all problems in the
 /// scenario's files, or Error(kUnsupported) for an RL setup that stepcast does not model.

@@ -15,6 +15,7 @@
 #include "sim/base/text_encoding.h"
 #include "sim/base/words.h"
 #include "sim/predict/load/load_scenario.h"
+#include "sim/scenario/draft/draft.h"
 
 namespace stepcast {
 namespace {
@@ -104,7 +105,7 @@ VerlSettings settings_of(const VerlInput& input, std::optional<VerlLog>& log) {
 void require_loadable(const std::string& scenario, const std::string& file,
                       const Library& library) {
   try {
-    if (is_rl_scenario(scenario, library))
+    if (Draft(scenario, library).has("rl"))
       rl_work(load_rl_scenario(scenario, library));
     else
       parse_scenario(scenario, library);

@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "sim/predict/load/load_scenario.h"
-#include "sim/scenario/changes/overrides.h"
+#include "sim/scenario/draft/draft.h"
 
 namespace stepcast {
 namespace {
