@@ -7,9 +7,9 @@ stepcast_unit(step simulator evidence scenario frameworks workload capture predi
 stepcast_unit(extras applications apps/html apps/schema apps/interop/chakra apps/interop/topologies apps/choose/design
               apps/choose/study apps/rl/rl_tables)
 stepcast_unit(importers applications apps/interop/settings apps/interop/shell apps/interop/importers)
+stepcast_unit(question applications apps/interop apps/rl apps/choose/replicas apps/judge/runs question)
 stepcast_unit(choose applications apps/choose)
 stepcast_unit(judge applications apps/fit apps/judge)
-stepcast_unit(question applications apps/interop apps/rl question)
 if(joins_modules)
   add_library(stepcast_simulator STATIC ${PROJECT_BINARY_DIR}/headers.cpp)
   add_library(stepcast_applications STATIC ${PROJECT_BINARY_DIR}/headers.cpp)
@@ -57,4 +57,4 @@ stepcast_module(sim/report predict)
 stepcast_module(front report SOURCES ${PROJECT_SOURCE_DIR}/sim/stepcast.cpp)
 
 add_subdirectory(apps)
-stepcast_module(sim/question probe verl verdict)
+stepcast_module(sim/question runs replicas)

@@ -40,7 +40,7 @@ stepcast_test_group(html SOURCES sim/apps/html
 stepcast_test_group(schema SOURCES sim/apps/schema
                     FOLDERS schema
                     SCRIPTS schema)
-stepcast_test_group(question SOURCES sim/question
+stepcast_test_group(question SOURCES sim/question sim/apps/judge/runs sim/apps/choose/replicas
                     FOLDERS question
                     SCRIPTS capture_questions cluster_names default_plan fine_tuning_defaults measured_runs own_runs users_terms)
 
@@ -48,11 +48,12 @@ stepcast_test_group(commands SOURCES tools/cli tools/python/stepcast
                     FOLDERS cli progress
                     SCRIPTS answers coded_notes every_answer every_output fidelity flags newcomer one_answer own_times problem_codes
                             python_module same_question serve serve_page traffic)
-stepcast_test_group(recorder NARROW tools/cli sim/question sim/apps/judge/probe sim/apps/html
+stepcast_test_group(recorder NARROW tools/cli sim/question sim/apps/judge/runs sim/apps/choose/replicas
+                            sim/apps/judge/probe sim/apps/html
                     SOURCES tools/python/stepcast_capture tools/preload tools/cli/capture tools/cli/isolation sim/capture
                             sim/apps/choose/advice
                     SCRIPTS capture capture_* isolation* timed_profile)
-stepcast_test_group(kernels NARROW tools/cli sim/question
+stepcast_test_group(kernels NARROW tools/cli sim/question sim/apps/judge/runs
                     SOURCES kernels tools/cli/live tools/cli/profile tests/emulation tests/gpu_profiler
                     FOLDERS compare cpu cuda_bench cuda_profiler emulation gpu_profiler launchers live mpi ops profiler ptx ranks
                             reference results training

@@ -7,9 +7,9 @@
 #include <string>
 
 #include "sim/apps/choose/offers/compare_offers.h"
+#include "sim/apps/choose/replicas/replica_search.h"
 #include "sim/apps/rl/rl/rl_search.h"
 #include "sim/question/question.h"
-#include "sim/question/replica_search.h"
 
 namespace stepcast {
 

@@ -6,11 +6,11 @@
 #include <filesystem>
 #include <map>
 
+#include "sim/apps/judge/runs/judged_runs.h"
 #include "sim/apps/judge/verdict/assessment_report.h"
 #include "sim/base/file_io.h"
 #include "sim/base/numerics/random_draws.h"
 #include "sim/base/printed.h"
-#include "sim/question/judged_runs.h"
 #include "sim/stepcast.h"
 #include "tests/support/scratch_folder.h"
 

@@ -4,10 +4,10 @@
 #include <memory>
 #include <utility>
 
+#include "sim/apps/judge/runs/judged_runs.h"
+#include "sim/apps/judge/runs/measurements.h"
 #include "sim/base/copy_json.h"
 #include "sim/base/plain_text.h"
-#include "sim/question/judged_runs.h"
-#include "sim/question/measurements.h"
 #include "sim/report/evidence_report.h"
 #include "sim/report/report_document.h"
 #include "sim/report/report_json.h"

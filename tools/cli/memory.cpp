@@ -1,7 +1,7 @@
 #include <memory>
 
+#include "sim/apps/judge/runs/judged_runs.h"
 #include "sim/apps/rl/rl/rl_report.h"
-#include "sim/question/judged_runs.h"
 #include "sim/report/report_document.h"
 #include "sim/report/report_json.h"
 #include "sim/stepcast.h"

@@ -7,7 +7,7 @@ include(CMakePackageConfigHelpers)
 set(modules base compute collective topology model plan program lowering memory cost trace network engine run evidence
           scenario frameworks workload capture predict report front
           settings shell importers exporters probe validation calibration advice search offers generation rl verl
-          timings kineto diagnosis stragglers verdict question)
+          timings kineto diagnosis stragglers verdict runs replicas question)
 set(objects stepcast_simgrid)
 foreach(module ${modules})
   get_property(targets GLOBAL PROPERTY stepcast_targets_of_${module})

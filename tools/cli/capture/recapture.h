@@ -7,7 +7,7 @@
 #include <utility>
 #include <vector>
 
-#include "sim/question/replica_search.h"
+#include "sim/apps/choose/replicas/replica_search.h"
 #include "tools/cli/capture/recipes.h"
 
 namespace stepcast::cli {

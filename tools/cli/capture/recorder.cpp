@@ -5,6 +5,7 @@
 #include <filesystem>
 
 #include "sim/apps/choose/advice/script_patch.h"
+#include "sim/apps/choose/replicas/replica_search.h"
 #include "sim/base/file_io.h"
 #include "sim/base/input_guard.h"
 #include "sim/base/json_fields.h"
@@ -12,7 +13,6 @@
 #include "sim/base/plain_text.h"
 #include "sim/base/program_part.h"
 #include "sim/predict/load/load_capture.h"
-#include "sim/question/replica_search.h"
 #include "tools/cli/capture/user_command.h"
 #include "tools/preload/protocol.h"
 

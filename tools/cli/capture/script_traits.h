@@ -2,7 +2,7 @@
 // on other GPUs.
 #pragma once
 
-#include "sim/question/replica_search.h"
+#include "sim/apps/choose/replicas/replica_search.h"
 #include "tools/cli/capture/recorder.h"
 
 namespace stepcast::cli {

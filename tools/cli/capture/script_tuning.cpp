@@ -5,9 +5,9 @@
 #include <cmath>
 #include <map>
 
+#include "sim/apps/choose/replicas/replica_search.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
-#include "sim/question/replica_search.h"
 #include "sim/scenario/written_out.h"
 #include "sim/stepcast.h"
 #include "sim/workload/recorded_step.h"

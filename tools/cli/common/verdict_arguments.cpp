@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
+#include "sim/apps/judge/runs/measurements.h"
 #include "sim/base/words.h"
-#include "sim/question/measurements.h"
 #include "tools/cli/common/progress.h"
 #include "tools/cli/common/scenario_arguments.h"
 

@@ -1,4 +1,4 @@
-#include "sim/question/estimated_record.h"
+#include "sim/apps/choose/replicas/estimated_record.h"
 
 #include <algorithm>
 #include <cmath>

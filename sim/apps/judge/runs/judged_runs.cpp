@@ -1,13 +1,13 @@
-#include "sim/question/judged_runs.h"
+#include "sim/apps/judge/runs/judged_runs.h"
 
 #include <algorithm>
 #include <tuple>
 
+#include "sim/apps/judge/runs/job_run.h"
+#include "sim/apps/judge/runs/run_profiles.h"
 #include "sim/apps/judge/verdict/assessment_report.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
-#include "sim/question/job_run.h"
-#include "sim/question/run_profiles.h"
 #include "sim/report/held_out.h"
 #include "sim/stepcast.h"
 

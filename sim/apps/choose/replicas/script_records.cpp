@@ -1,17 +1,17 @@
-#include "sim/question/script_records.h"
+#include "sim/apps/choose/replicas/script_records.h"
 
 #include <algorithm>
 #include <bit>
 #include <memory>
 
 #include "sim/apps/choose/offers/estimated_rows.h"
+#include "sim/apps/choose/replicas/estimated_record.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
 #include "sim/capture/other_replicas.h"
 #include "sim/predict/load/load_capture.h"
 #include "sim/predict/load/load_scenario.h"
 #include "sim/predict/stage_memory.h"
-#include "sim/question/estimated_record.h"
 #include "sim/scenario/written_out.h"
 #include "sim/stepcast.h"
 

@@ -6,14 +6,14 @@
 #include <tuple>
 
 #include "sim/apps/interop/importers/logs/log_measurement.h"
+#include "sim/apps/judge/runs/judged_runs.h"
+#include "sim/apps/judge/runs/measurements.h"
+#include "sim/apps/judge/runs/run_checks.h"
 #include "sim/apps/rl/rl/rl_prediction.h"
 #include "sim/apps/rl/verl/verl_import.h"
 #include "sim/base/file_pieces.h"
 #include "sim/base/output/output_path.h"
 #include "sim/base/quantity_text.h"
-#include "sim/question/judged_runs.h"
-#include "sim/question/measurements.h"
-#include "sim/question/run_checks.h"
 #include "sim/scenario/written_out.h"
 
 namespace stepcast {

@@ -1,4 +1,4 @@
-#include "sim/question/run_files.h"
+#include "sim/apps/judge/runs/run_files.h"
 
 #include <algorithm>
 #include <filesystem>
@@ -7,11 +7,11 @@
 
 #include "sim/apps/interop/importers/logs/log_measurement.h"
 #include "sim/apps/interop/importers/run_folders.h"
+#include "sim/apps/judge/runs/probe_results.h"
 #include "sim/base/file_pieces.h"
 #include "sim/base/json_document.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/text_encoding.h"
-#include "sim/question/probe_results.h"
 #include "sim/scenario/measured_json.h"
 
 namespace stepcast {

@@ -10,8 +10,8 @@
 #include <utility>
 #include <vector>
 
+#include "sim/apps/choose/replicas/replica_search.h"
 #include "sim/capture/record.h"
-#include "sim/question/replica_search.h"
 #include "sim/workload/recorded_step.h"
 
 namespace stepcast {

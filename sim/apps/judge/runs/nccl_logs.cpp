@@ -1,4 +1,4 @@
-#include "sim/question/nccl_logs.h"
+#include "sim/apps/judge/runs/nccl_logs.h"
 
 #include "sim/base/json_writer.h"
 #include "sim/base/plain_text.h"

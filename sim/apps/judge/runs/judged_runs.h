@@ -1,8 +1,8 @@
 // Pairs each measured run with the prediction that its verdict compares it with.
 #pragma once
 
+#include "sim/apps/judge/runs/run_scenario.h"
 #include "sim/apps/judge/verdict/measured_run.h"
-#include "sim/question/run_scenario.h"
 
 namespace stepcast {
 

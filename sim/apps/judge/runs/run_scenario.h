@@ -7,8 +7,8 @@
 
 #include "sim/apps/interop/importers/logs/log_measurement.h"
 #include "sim/apps/interop/importers/logs/training_log.h"
-#include "sim/question/measurements.h"
-#include "sim/question/run_files.h"
+#include "sim/apps/judge/runs/measurements.h"
+#include "sim/apps/judge/runs/run_files.h"
 
 namespace stepcast {
 

@@ -1,4 +1,4 @@
-#include "sim/question/job_run.h"
+#include "sim/apps/judge/runs/job_run.h"
 
 #include <algorithm>
 #include <cmath>
@@ -6,9 +6,9 @@
 
 #include "sim/apps/interop/importers/logs/gpu_name.h"
 #include "sim/apps/interop/importers/logs/rl_signs.h"
+#include "sim/apps/judge/runs/run_checks.h"
 #include "sim/predict/facts.h"
 #include "sim/predict/result/expectation.h"
-#include "sim/question/run_checks.h"
 #include "sim/stepcast.h"
 
 namespace stepcast {

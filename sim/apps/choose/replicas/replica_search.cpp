@@ -1,4 +1,4 @@
-#include "sim/question/replica_search.h"
+#include "sim/apps/choose/replicas/replica_search.h"
 
 #include <algorithm>
 #include <filesystem>
@@ -12,7 +12,7 @@
 #include "sim/apps/choose/offers/run_pricing.h"
 #include "sim/apps/choose/offers/savings.h"
 #include "sim/apps/choose/offers/size_search.h"
-#include "sim/question/script_records.h"
+#include "sim/apps/choose/replicas/script_records.h"
 #include "sim/topology/device_labels.h"
 #include "sim/workload/recorded_step.h"
 

@@ -1,4 +1,4 @@
-#include "sim/question/run_checks.h"
+#include "sim/apps/judge/runs/run_checks.h"
 
 #include <algorithm>
 #include <map>

@@ -1,4 +1,4 @@
-#include "sim/question/measurements.h"
+#include "sim/apps/judge/runs/measurements.h"
 
 #include <algorithm>
 #include <filesystem>
@@ -7,15 +7,15 @@
 
 #include "sim/apps/fit/calibration/fit.h"
 #include "sim/apps/interop/timings/times_recorder.h"
+#include "sim/apps/judge/runs/job_run.h"
+#include "sim/apps/judge/runs/judged_runs.h"
+#include "sim/apps/judge/runs/probe_results.h"
+#include "sim/apps/judge/runs/run_checks.h"
 #include "sim/apps/judge/verdict/causes/findings.h"
 #include "sim/base/file_pieces.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
 #include "sim/predict/result/expectation.h"
-#include "sim/question/job_run.h"
-#include "sim/question/judged_runs.h"
-#include "sim/question/probe_results.h"
-#include "sim/question/run_checks.h"
 #include "sim/scenario/written_out.h"
 #include "sim/stepcast.h"
 

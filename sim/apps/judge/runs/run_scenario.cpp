@@ -1,4 +1,4 @@
-#include "sim/question/run_scenario.h"
+#include "sim/apps/judge/runs/run_scenario.h"
 
 #include <algorithm>
 #include <filesystem>
@@ -9,11 +9,11 @@
 #include "sim/apps/interop/importers/run_import.h"
 #include "sim/apps/interop/importers/torchtitan/exported_script.h"
 #include "sim/apps/interop/timings/log_ending.h"
+#include "sim/apps/judge/runs/probe_results.h"
 #include "sim/apps/judge/verdict/causes/findings.h"
 #include "sim/base/file_io.h"
 #include "sim/base/output/output_path.h"
 #include "sim/predict/load/load_scenario.h"
-#include "sim/question/probe_results.h"
 #include "sim/scenario/measured_json.h"
 
 namespace stepcast {

@@ -1,14 +1,14 @@
-#include "sim/question/probe_results.h"
+#include "sim/apps/judge/runs/probe_results.h"
 
 #include <filesystem>
 #include <set>
 
 #include "sim/apps/interop/importers/logs/gpu_name.h"
 #include "sim/apps/judge/probe/probe_folder.h"
+#include "sim/apps/judge/runs/nccl_logs.h"
 #include "sim/base/file_io.h"
 #include "sim/base/plain_text.h"
 #include "sim/predict/load/load_scenario.h"
-#include "sim/question/nccl_logs.h"
 
 namespace stepcast {
 namespace {

@@ -6,9 +6,9 @@
 #include <string>
 #include <vector>
 
+#include "sim/apps/judge/runs/run_scenario.h"
 #include "sim/base/messages/notes.h"
 #include "sim/predict/result/step_report.h"
-#include "sim/question/run_scenario.h"
 
 namespace stepcast {
 

@@ -8,8 +8,8 @@
 #include <string>
 #include <vector>
 
+#include "sim/apps/judge/runs/run_profiles.h"
 #include "sim/apps/judge/verdict/measured_run.h"
-#include "sim/question/run_profiles.h"
 
 namespace stepcast {
 

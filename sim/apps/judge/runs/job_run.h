@@ -2,7 +2,7 @@
 // that does not describe its run, such as a typed step time, as a run of that job.
 #pragma once
 
-#include "sim/question/run_scenario.h"
+#include "sim/apps/judge/runs/run_scenario.h"
 
 namespace stepcast {
 

@@ -1,4 +1,4 @@
-#include "sim/question/run_profiles.h"
+#include "sim/apps/judge/runs/run_profiles.h"
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
