@@ -42,7 +42,8 @@ stepcast_test_group(schema SOURCES sim/apps/schema
                     SCRIPTS schema)
 stepcast_test_group(question SOURCES sim/question sim/apps/judge/runs sim/apps/choose/replicas
                     FOLDERS question
-                    SCRIPTS capture_questions cluster_names default_plan fine_tuning_defaults measured_runs own_runs users_terms)
+                    SCRIPTS capture_questions cluster_names default_plan fine_tuning_defaults measured_runs one_scenario own_runs
+                            users_terms)
 
 stepcast_test_group(commands SOURCES tools/cli tools/python/stepcast
                     FOLDERS cli progress

@@ -91,7 +91,7 @@ void verl_overrides(const ExportArguments& arguments) {
 }
 
 void launch(const ExportArguments& arguments) {
-  const bool is_verl = arguments.source.is_rl(find_library());
+  const bool is_verl = arguments.source.has("rl");
   (is_verl ? verl_overrides : script_for<launch_script>)(arguments);
 }
 

@@ -368,7 +368,7 @@ void resolve_profiled_job(ProfileArguments& arguments, const Options& options) {
 
 int profile_command(const ProfileArguments& arguments, const Options& options) {
   if (arguments.overlap) return overlap(arguments);
-  if (kind_of(arguments.scenario, {}, find_library()) == WorkloadKind::kCaptured) {
+  if (kind_of({arguments.scenario, find_library()}) == WorkloadKind::kCaptured) {
     warn_of_flags("--as --points-within", "the profile of a capture", options);
     RecordProfileArguments of_record = arguments;
     of_record.gpu = arguments.gpu_choice.number;

@@ -111,8 +111,8 @@ const SearchMode& mode_of(const SearchArguments& arguments, const Library& libra
     throw Error(ErrorKind::kUnsupported,
                 "--vary is not supported for RL; predict each value with --set");
   if (!arguments.vary.empty() || !arguments.networks.empty())
-    return kind_of(asked.name(), {}, library) == WorkloadKind::kCaptured ? kScriptArguments
-                                                                         : kNetworks;
+    return kind_of(Draft(asked.name(), library)) == WorkloadKind::kCaptured ? kScriptArguments
+                                                                            : kNetworks;
   const bool compares_clusters = arguments.prices_a_run() || !arguments.topologies.empty() ||
                                  (asked.leaves_open("topology") && !asked.leaves_open("model"));
   switch (asked.kind(library)) {

@@ -236,7 +236,8 @@ void PageSession::report(bool cancels, Fields& request, JsonWriter& response) {
   const std::string scenario = child.read(file);
   add("scenario", scenario);
   if (!scenario.empty())
-    response.member("has_script", LaunchArguments().can_export({{child.path(file), {}}, library_}));
+    response.member("has_script",
+                    LaunchArguments().can_export({{Draft(child.path(file), library_)}, library_}));
 }
 
 void PageSession::repair(Fields& request, JsonWriter& response) {
