@@ -9,6 +9,7 @@
 #include <algorithm>
 #include <atomic>
 #include <cerrno>
+#include <chrono>
 #include <climits>
 #include <csignal>
 #include <cstdio>
@@ -254,6 +255,30 @@ bool spool_if_piped(const std::string& path) {
   const std::scoped_lock lock(spool_mutex);
   spooled_inputs.emplace(path, std::move(copy));
   return true;
+}
+
+std::optional<FileVersion> version_of(const std::string& path) {
+  using namespace std::chrono;
+  constexpr unsigned kNeeded = STATX_TYPE | STATX_INO | STATX_SIZE | STATX_MTIME | STATX_CTIME;
+  struct statx facts {};
+  // Unlike stat(), this asks the server of a network file system, as opening the file would.
+  if (::statx(AT_FDCWD, spooled_path_or(path).c_str(), AT_STATX_FORCE_SYNC, kNeeded, &facts) != 0 ||
+      (facts.stx_mask & kNeeded) != kNeeded || !S_ISREG(facts.stx_mode) || facts.stx_size == 0)
+    return std::nullopt;
+  // Every write sets ctime, which no program can set back. Its resolution is a tick of the kernel's
+  // clock, at most 10 ms, or up to 2 s on a file system that stores whole seconds.
+  const statx_timestamp &changed = facts.stx_ctime, &modified = facts.stx_mtime;
+  const milliseconds resolution(changed.tv_nsec != 0 ? 20 : 2020);
+  const duration<double> since_epoch(static_cast<double>(changed.tv_sec) + changed.tv_nsec / 1e9);
+  if (system_clock::now().time_since_epoch() < since_epoch + resolution) return std::nullopt;
+  return FileVersion{facts.stx_dev_major,
+                     facts.stx_dev_minor,
+                     facts.stx_ino,
+                     facts.stx_size,
+                     static_cast<std::uint64_t>(changed.tv_sec),
+                     changed.tv_nsec,
+                     static_cast<std::uint64_t>(modified.tv_sec),
+                     modified.tv_nsec};
 }
 
 /// Opens with O_NONBLOCK so that a named pipe is rejected below, instead of blocking until a writer

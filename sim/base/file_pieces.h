@@ -7,8 +7,10 @@
 //   file.commit();  // the new model.safetensors appears only now
 #pragma once
 
+#include <array>
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -79,6 +81,14 @@ class ReplacingFile {
 /// file, which RegularFile opens in its place until the process ends. Returns whether `path` is
 /// such an input. Throws Error(kIo).
 bool spool_if_piped(const std::string& path);
+
+/// Identifies a file and the state of its contents: device, inode, size and times of change.
+using FileVersion = std::array<std::uint64_t, 8>;
+
+/// Returns the version of the regular file that RegularFile would open for `path`. Returns nothing
+/// if there is no such file, or if it could change without getting another version: a generated
+/// file under /proc, or one whose last change is within the resolution of its time stamps.
+std::optional<FileVersion> version_of(const std::string& path);
 
 /// A regular file that is open for reading. The constructor throws Error(kIo) if the path cannot be
 /// opened or is a folder, pipe or device. Read errors also throw Error(kIo).

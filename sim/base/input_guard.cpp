@@ -42,6 +42,7 @@ namespace {
 
 std::mutex guard_mutex;
 InputGuard::Files* guarded_files = nullptr;
+thread_local int unnoted_reads = 0;
 
 }  // namespace
 
@@ -60,9 +61,12 @@ InputGuard::~InputGuard() {
   guarded_files = outer_;
 }
 
+UnnotedReads::UnnotedReads() { ++unnoted_reads; }
+UnnotedReads::~UnnotedReads() { --unnoted_reads; }
+
 void note_input(const std::string& path) {
   const std::scoped_lock lock(guard_mutex);
-  if (guarded_files == nullptr) return;
+  if (guarded_files == nullptr || unnoted_reads > 0) return;
   const std::optional<FileIdentity> file = identity_of(path);
   if (!file || guarded_files->is_updated(*file)) return;
   guarded_files->inputs.emplace(*file, path);

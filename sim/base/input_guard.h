@@ -42,6 +42,16 @@ class InputGuard {
 void note_input(const std::string& path);
 std::set<std::string> noted_inputs();
 
+/// While it exists, note_input() records nothing on this thread. Use it to look something up in
+/// files that the command may still overwrite.
+class UnnotedReads {
+ public:
+  UnnotedReads();
+  ~UnnotedReads();
+  UnnotedReads(const UnnotedReads&) = delete;
+  UnnotedReads& operator=(const UnnotedReads&) = delete;
+};
+
 /// Checks that writing `path` would not overwrite a file that the running command has read. Throws
 /// OutputIsInput if it would.
 void require_not_an_input(const std::string& path);

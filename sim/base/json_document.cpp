@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "sim/base/file_io.h"
+#include "sim/base/input/file_cache.h"
 #include "sim/base/json_tree.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/text_encoding.h"
@@ -48,6 +49,17 @@ void quote_infinities(std::string& text) {
   }
 }
 
+using SharedTree = std::shared_ptr<const JsonDocument::Impl>;
+
+SharedTree tree_of(std::string text, const std::string& name) {
+  auto impl = std::make_shared<JsonDocument::Impl>();
+  impl->file = name;
+  impl->text = utf8_text(std::move(text), name);
+  quote_infinities(impl->text);
+  parse_json_tree(*impl);
+  return impl;
+}
+
 }  // namespace
 
 std::string member_path(const std::string& path, std::string_view key) {
@@ -62,16 +74,21 @@ std::string element_path(const std::string& path, std::size_t index) {
 }
 
 JsonDocument read_json_file(const std::string& path) {
-  return parse_json(read_text_file(path, kMaxJsonBytes), path);
+  static auto& cache = *new FileCache<SharedTree>([](const SharedTree& tree) {
+    return tree->text.capacity() + tree->pool.capacity() +
+           tree->nodes.capacity() * sizeof(JsonNode);
+  });
+  const SharedTree tree =
+      cache.get(path, [&] { return tree_of(read_text_file(path, kMaxJsonBytes), path); });
+  if (tree->file == path) return JsonDocument(tree);
+  // The file was parsed under another path. Messages and relative references need this one.
+  auto renamed = std::make_shared<JsonDocument::Impl>(*tree);
+  renamed->file = path;
+  return JsonDocument(std::move(renamed));
 }
 
 JsonDocument parse_json(std::string text, const std::string& name) {
-  auto impl = std::make_shared<JsonDocument::Impl>();
-  impl->file = name;
-  impl->text = utf8_text(std::move(text), name);
-  quote_infinities(impl->text);
-  parse_json_tree(*impl);
-  return JsonDocument(std::move(impl));
+  return JsonDocument(tree_of(std::move(text), name));
 }
 
 JsonValue JsonDocument::root() const { return JsonValue(impl_, impl_->nodes.data(), ""); }

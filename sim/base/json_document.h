@@ -39,6 +39,7 @@ class JsonDocument {
 /// kIo when it can't be opened or is no regular file; kInput with line and column when it is too
 /// large, malformed, holds a key twice in one object, or a number that does not fit a double (or,
 /// written as an integer, 64 bits). All duplicates and such numbers are reported at once.
+/// An unchanged file is parsed once in a process, so callers need not keep the result.
 JsonDocument read_json_file(const std::string& path);
 /// The same for text at hand, as utf8_text() takes it; `name` stands for the file in messages.
 JsonDocument parse_json(std::string text, const std::string& name);

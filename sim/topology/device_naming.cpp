@@ -98,13 +98,13 @@ DeviceNaming read_device_naming(Fields& fields, Bytes capacity) {
   return naming;
 }
 
-DeviceNaming parse_device_naming(const std::string& device, std::string text) {
+DeviceNaming naming_of_device(const std::string& device, const JsonValue& root) {
   // This function can run in the middle of parsing another file that names a GPU. A FieldWatch may
   // be recording which JSON fields that file's parser reads. Install a no-op one, so that the
   // fields read here are not recorded.
   const FieldWatch unobserved([](const JsonValue&, const FieldRequest&) {});
   Problems problems;
-  Fields fields(parse_json(std::move(text), device + ".json").root(), problems);
+  Fields fields(root, problems);
   DeviceNaming naming = read_device_naming(fields, fields.quantity<Bytes>("memory_capacity"));
   problems.raise_if_any();
   naming.device = device;
@@ -115,7 +115,7 @@ std::span<const DeviceNaming> shipped_device_namings() {
   static const std::vector<DeviceNaming> kNamings = [] {
     std::vector<DeviceNaming> namings;
     for (const EmbeddedFile& file : kShippedDeviceFiles) {
-      DeviceNaming naming = parse_device_naming(std::string(file.name), std::string(file.text));
+      DeviceNaming naming = naming_of_device(std::string(file.name), file.parsed());
       if (!naming.aliases.empty()) namings.push_back(std::move(naming));
     }
     return namings;

@@ -40,9 +40,9 @@ std::string plain_gpu_words(const std::string& text);
 /// advertised memory defaults to `capacity`.
 DeviceNaming read_device_naming(Fields& fields, Bytes capacity);
 
-/// Parses `text`, the contents of the JSON file of `device`, and reads only its naming fields.
-/// Throws Error(kInput) if the JSON or one of these fields is invalid.
-DeviceNaming parse_device_naming(const std::string& device, std::string text);
+/// Reads only the naming fields from `root`, the JSON file of `device`. Throws Error(kInput) if one
+/// of them is invalid.
+DeviceNaming naming_of_device(const std::string& device, const JsonValue& root);
 
 /// Returns the naming fields of each built-in device that has aliases. These device files are
 /// compiled into the program, so the aliases work even if the device files on disk do not list

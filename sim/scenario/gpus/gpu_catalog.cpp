@@ -1,47 +1,26 @@
 #include "sim/scenario/gpus/gpu_catalog.h"
 
 #include <algorithm>
-#include <filesystem>
-#include <fstream>
 #include <map>
 #include <string>
 #include <tuple>
 #include <utility>
 
+#include "sim/base/input_guard.h"
 #include "sim/scenario/resolve.h"
 
 namespace stepcast {
 namespace {
 
-/// Maps a device name to the contents of its JSON file.
-using DeviceTexts = std::map<std::string, std::string>;
-
-/// Returns the contents of `file`, or "" if it is missing or too large. Does not use
-/// read_text_file(), because stepcast refuses to overwrite any file that was read with that
-/// function. A command that only looks up a GPU name must still be able to overwrite a device file.
-std::string peek_at_device_file(const std::string& file) {
-  std::error_code failed;
-  const std::uintmax_t size = std::filesystem::file_size(file, failed);
-  if (failed || size > kMaxJsonBytes) return "";
-  std::string text(size, '\0');
-  std::ifstream(file, std::ios::binary).read(text.data(), static_cast<std::streamsize>(size));
-  return text;
-}
-
-DeviceTexts added_device_texts(const Library& library) {
-  DeviceTexts texts;
-  for (const auto& [device, file] : added_device_files(library))
-    texts.emplace(device, peek_at_device_file(file));
-  return texts;
-}
-
-GpuCatalog gpu_catalog_with(const DeviceTexts& added) {
+GpuCatalog gpu_catalog_with(const std::map<std::string, std::string>& added_files) {
+  // A command that only looks up a GPU name must still be able to overwrite a device file.
+  const UnnotedReads unnoted;
   const std::span<const DeviceNaming> shipped = shipped_device_namings();
   GpuCatalog catalog(shipped.begin(), shipped.end());
-  for (const auto& [device, text] : added) {
+  for (const auto& [device, file] : added_files) {
     DeviceNaming naming;
     try {
-      naming = parse_device_naming(device, text);
+      naming = naming_of_device(device, read_json_file(file).root());
     } catch (const Error&) {
       continue;
     }
@@ -75,15 +54,9 @@ std::map<std::string, std::string> added_device_files(const Library& library) {
 }
 
 GpuCatalog gpu_catalog(const Library& library) {
-  // The user's device files can change while stepcast runs as a server, so read them on every call.
-  // Parse them again only if their contents have changed.
-  thread_local DeviceTexts parsed;
-  thread_local GpuCatalog catalog;
-  if (DeviceTexts added = added_device_texts(library); catalog.empty() || added != parsed) {
-    catalog = gpu_catalog_with(added);
-    parsed = std::move(added);
-  }
-  return catalog;
+  static const GpuCatalog kShipped = gpu_catalog_with({});
+  const auto added = added_device_files(library);
+  return added.empty() ? kShipped : gpu_catalog_with(added);
 }
 
 }  // namespace stepcast
