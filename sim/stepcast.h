@@ -19,6 +19,8 @@
 //
 // sim/question/question.h adds what the command line does before it predicts: defaults, data sets
 // and the user's measured runs.
+//
+// Later releases keep only the names that tools/manual/python-and-cpp.md uses.
 #pragma once
 
 #include "sim/base/quantity_text.h"

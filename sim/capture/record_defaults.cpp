@@ -3,11 +3,15 @@
 #include <map>
 #include <string>
 
+#include "sim/base/plain_text.h"
+#include "sim/capture/operator_traffic.h"
 #include "sim/capture/shaped_operators.h"
 
 namespace stepcast {
 namespace {
 
+/// Marks the host memory of a copy without a `pinned` argument as pageable if the CPU waits for the
+/// copy, and as pinned otherwise.
 void infer_pinned_memory(RankRecord& rank) {
   for (std::size_t at = 0; at < rank.step.size(); ++at) {
     auto* const op = std::get_if<RecordedOperator>(&rank.step[at]);
@@ -22,7 +26,49 @@ void infer_pinned_memory(RankRecord& rank) {
   }
 }
 
+/// Gives each warning without a code the code that its text implies. The marks are the phrases that
+/// the recorders without `warning_codes` wrote.
+void infer_warning_codes(RankHeader& header) {
+  constexpr std::string_view kCudaGraphsMark = "CUDA graphs", kMemoryGrowthMark = "each step keeps";
+  for (Note& warning : header.warnings)
+    if (warning.code.empty())
+      warning.code = warning.text.find(kCudaGraphsMark) != std::string::npos ? kCudaGraphsCode
+                     : warning.text.find(kMemoryGrowthMark) != std::string::npos
+                         ? kMemoryGrowthCode
+                         : "capture_warning";
+}
+
+/// Gives an operator without a source line that of the allocation just before it. Older records
+/// have source lines only for allocations.
+void infer_operator_sources(RankRecord& rank) {
+  std::uint32_t latest = 0;
+  for (StepEntry& entry : rank.step) {
+    if (const auto* call = std::get_if<AllocatorCall>(&entry);
+        call && call->kind == AllocatorCall::Kind::kAllocate)
+      latest = rank.memory.allocations[call->allocation].source;
+    if (auto* op = std::get_if<RecordedOperator>(&entry)) {
+      if (op->source == 0 && op->phase != Phase::kOptimizer) op->source = latest;
+      latest = 0;
+    }
+  }
+}
+
+/// Records without `double_backward` label a backward pass with create_graph=True as recomputation,
+/// so a backward operator in that phase reveals it.
+void infer_double_backward(RankRecord& rank) {
+  for (const StepEntry& entry : rank.step)
+    if (const auto* op = std::get_if<RecordedOperator>(&entry);
+        op && op->phase == Phase::kRecompute &&
+        is_listed(bare_operator_name(rank.text(op->name)), "*_backward *_backward_data"))
+      rank.header.has_double_backward = true;
+}
+
+/// Release d5d8a3f8 recorded cuDNN attention on Hopper and all later GPUs, although that is not
+/// PyTorch 2.10's default. Replaces it by the default operator, and adds a warning. Only the
+/// records of that release have call keys but no step count.
 void replace_cudnn_attention(RankRecord& rank) {
+  if (rank.call_keys.empty() || rank.header.steps != 0 || !rank.header.torch.starts_with("2.10."))
+    return;
   std::vector<std::string>& texts = rank.memory.texts;
   std::map<std::string, std::uint32_t> added;
   for (StepEntry& entry : rank.step) {
@@ -50,11 +96,10 @@ void replace_cudnn_attention(RankRecord& rank) {
 void complete_record(Record& record) {
   for (RankRecord& rank : record.ranks) {
     infer_pinned_memory(rank);
-    // Release d5d8a3f8 recorded cuDNN attention, which is not PyTorch 2.10's default kernel, so
-    // replace it. That release's records can be recognized because they have call keys but no step
-    // count.
-    if (!rank.call_keys.empty() && rank.header.steps == 0 && rank.header.torch.starts_with("2.10."))
-      replace_cudnn_attention(rank);
+    infer_warning_codes(rank.header);
+    infer_operator_sources(rank);
+    infer_double_backward(rank);
+    replace_cudnn_attention(rank);
   }
 }
 

@@ -5,14 +5,10 @@
 
 namespace stepcast {
 
-/// Applies two fixes to the capture `record`:
-///
-/// 1. If a copy to or from the host has no `pinned` argument, its host memory is marked as pageable
-/// if the CPU waits for the copy, and as pinned otherwise.
-///
-/// 2. stepcast release d5d8a3f8 recorded cuDNN attention on Hopper and all later GPUs, although
-/// that is not PyTorch 2.10's default. In records from that release, the operator is replaced by
-/// PyTorch's default one, and a warning is added.
+/// Migrates `record`, as parse_record() returns it, to what the current recorder writes. Infers
+/// pinned memory, the codes of warnings, the source lines of operators and a double backward pass
+/// where they are missing, and replaces an attention kernel that was recorded by mistake. Fixes of
+/// older records belong here, so that no other code has to know their history.
 void complete_record(Record& record);
 
 }  // namespace stepcast

@@ -288,18 +288,8 @@ class RecordReader {
     std::vector<Note> warnings;
     warnings.reserve(texts.size());
     for (std::size_t i = 0; i < texts.size(); ++i)
-      warnings.push_back({.code = has_codes ? codes[i] : derived_code(texts[i]), .text = texts[i]});
+      warnings.push_back({.code = has_codes ? codes[i] : "", .text = texts[i]});
     return warnings;
-  }
-
-  /// Infers a warning's code from its text, for older records without `warning_codes`. The phrases
-  /// below are those that the older recorders wrote, so they must not change.
-  static std::string derived_code(const std::string& warning) {
-    constexpr std::string_view kCudaGraphsMark = "CUDA graphs";
-    constexpr std::string_view kMemoryGrowthMark = "each step keeps";
-    if (warning.find(kCudaGraphsMark) != std::string::npos) return kCudaGraphsCode;
-    if (warning.find(kMemoryGrowthMark) != std::string::npos) return kMemoryGrowthCode;
-    return "capture_warning";
   }
 
   void read_group() {

@@ -3,6 +3,7 @@
 
 #include <functional>
 
+#include "sim/capture/record_defaults.h"
 #include "sim/capture/sdpa_backend.h"
 #include "sim/predict/load/load_capture.h"
 #include "sim/workload/recorded_step.h"
@@ -71,8 +72,12 @@ TEST(Detection, SdpaTakesOnlyWhatItCanExpress) {
 
 TEST(Detection, AGradientPenaltyRulesOutCompilationAndSdpa) {
   const Plant stated = [](RankRecord& rank) { rank.header.has_double_backward = true; };
-  const Plant of_older_record =
-      in_each("aten.gelu_backward", [](RecordedOperator& op) { op.phase = Phase::kRecompute; });
+  const Plant of_older_record = [](RankRecord& rank) {
+    in_each("aten.gelu_backward", [](RecordedOperator& op) { op.phase = Phase::kRecompute; })(rank);
+    Record record{.file = "", .ranks = {rank}};
+    complete_record(record);
+    rank = record.ranks[0];
+  };
   for (const Plant& penalty : {stated, of_older_record})
     for (const char* rule : {"compile", "sdpa"}) EXPECT_FALSE(found(rule, "decoder-none", penalty));
 }

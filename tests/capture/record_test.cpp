@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "sim/capture/other_replicas.h"
+#include "sim/capture/record_defaults.h"
 #include "tests/capture/written_records.h"
 
 namespace stepcast {
@@ -132,7 +133,9 @@ TEST(Record, AWarningsWordsCountOnlyWithoutStoredCodes) {
   const auto header_with = [](const std::string& members) {
     std::string text = record_of("");
     text.insert(text.find('{') + 1, R"("warnings": ["a.py:3: each step keeps 9 MiB"], )" + members);
-    return parse_record(text, "run.capture").ranks[0].header;
+    Record record = parse_record(text, "run.capture");
+    complete_record(record);
+    return record.ranks[0].header;
   };
   EXPECT_TRUE(header_with("").has_warning(kMemoryGrowthCode));
   const RankHeader coded = header_with(R"("warning_codes": ["cuda_graphs_not_captured"], )");

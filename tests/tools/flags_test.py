@@ -170,6 +170,12 @@ class FlagPairs(unittest.TestCase):
                 self.assertIn(f"{flag.split()[0]} has no effect", self.printed(f"{command} {flag}"))
         self.assertIn("no effect on one step", self.printed("predict ddp.json --allowance 9%"))
 
+    def test_only_a_flag_of_the_job_may_be_unused(self) -> None:
+        self.assertIn("--top cannot be used", self.printed(f"search job.json --tokens 1T {PURCHASE} --top 2", 2))
+        self.assertIn("--fidelity is not supported", self.printed("predict rl.json --fidelity message", 6))
+        self.assertIn("--tokens has no effect", self.printed("memory job.json --tokens 1T"))
+        self.assertIn("--today has no effect", self.printed(f"{self.SEARCH} --today 2026-12-01"))
+
     def test_a_design_keeps_the_kind_of_network(self) -> None:
         self.assertIn("Choose InfiniBand", self.printed(f"{self.SEARCH} --design-network --network infiniband"))
         self.printed(f"{self.SEARCH} --design-network --network efa")  # only the baseline

@@ -39,15 +39,16 @@ int compare_with(const Scenario& scenario, const ExplainArguments& arguments) {
   return 0;
 }
 
-constexpr Mode kBottlenecks = {.name = "the bottlenecks",
-                               .reads = {kScenarioFlags, "--json --verbose --report --tokens"},
-                               .ignores = {"--price --samples --epochs --tokens --allowance"}};
+constexpr Mode kBottlenecks = {
+    .name = "the bottlenecks",
+    .reads = {kScenarioFlags, "--json --verbose --report --tokens"},
+    .unused_job_flags = "--price --samples --epochs --tokens --allowance"};
 constexpr Mode kScriptEdits = {
     .name = "the edits of a captured script",
     .reads = {kScenarioFlags, "--json --verbose --report --tokens --check"}};
 constexpr Mode kTwoScenarios = {.name = "a comparison of two scenarios",
                                 .reads = {kScenarioFlags, "--json --against --tokens"},
-                                .ignores = {"--samples --epochs --tokens --allowance --verbose"},
+                                .unused_job_flags = "--samples --epochs --tokens --allowance",
                                 .advice = "remove --against"};
 
 Explanation explain_with_progress(const Scenario& scenario, bool checks, const Library& library) {

@@ -22,11 +22,12 @@ struct MemoryArguments : FormatArguments {
 
 constexpr Mode kMemory = {.name = "the memory",
                           .reads = {kScenarioFlags, "--json --verbose --report --csv --tokens"},
-                          .ignores = {kWholeRunFlags}};
+                          .unused_job_flags = kWholeRunFlags};
 /// Elsewhere, the number of samples decides the longest one.
-constexpr Mode kCapturedMemory = {.name = "the memory of a capture",
-                                  .reads = kMemory.reads,
-                                  .ignores = {kWholeRunFlags, "--samples"}};
+constexpr Mode kCapturedMemory = {
+    .name = "the memory of a capture",
+    .reads = kMemory.reads,
+    .unused_job_flags = "--price --allowance --tokens --epochs --samples"};
 
 /// `search` is the command that looks for a plan, or empty if the job needs none.
 Document with_next_command(Document document, const std::vector<std::string>& search,

@@ -159,7 +159,6 @@ constexpr Mode kRlStep = {
     .name = "an RL step",
     .reads = {kScenarioFlags, "--json --verbose --report --tokens --ignore-memory",
               "--output --launch --slurm --checkpoint --dataset --steps --fail-if --tolerance"},
-    .ignores = {"--memory --fidelity --no-fold"},
     .advice = "--report shows its phases",
     .rejection = ErrorKind::kUnsupported};
 

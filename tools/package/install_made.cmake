@@ -29,8 +29,6 @@ while(left)
   list(REMOVE_DUPLICATES left)
   list(REMOVE_ITEM left ${headers})
 endwhile()
-# This header was released under another path.
-file(WRITE "${prefix}/${include}/stepcast/sim/scenario/stage_memory.h" "#include \"sim/predict/stage_memory.h\"\n")
 foreach(header ${headers})
   get_filename_component(folder ${header} DIRECTORY)
   file(INSTALL "${source}/${header}" DESTINATION "${CMAKE_INSTALL_PREFIX}/${include}/stepcast/${folder}")

@@ -8,7 +8,6 @@
 #include "sim/apps/choose/offers/offer_files.h"
 #include "sim/apps/rl/rl/rl_settings.h"
 #include "sim/base/field_watch.h"
-#include "sim/base/json_merge.h"
 #include "sim/base/named_table.h"
 #include "sim/base/quantity_text.h"
 #include "sim/base/text/number_suffix.h"
@@ -112,26 +111,6 @@ std::string training_schema(const Library&) {
   return object_of(schema);
 }
 
-/// Returns `schema` with null among its values. Released schemas promise the paths of their keys,
-/// so this widens its keywords instead of wrapping the schema. The keywords that describe
-/// members and elements accept null as they are.
-std::string or_null(const std::string& schema) {
-  static const std::map<std::string, std::string> kNulls = {
-      {"anyOf", R"({"type": "null"})"}, {"enum", "null"}, {"type", R"("null")"}};
-  const JsonValue root = parse_json(schema, "").root();
-  Members keywords;
-  for (const std::string& key : root.keys()) {
-    const JsonValue value = *root.member(key);
-    std::string& text = keywords.emplace_back(key, merged_json(value, {})).second;
-    if (!kNulls.contains(key)) continue;
-    std::vector<std::string> choices = {kNulls.at(key)};
-    if (!value.is_array()) choices.insert(choices.begin(), text);
-    for (const JsonValue& choice : value.elements()) choices.push_back(merged_json(choice, {}));
-    text = json_list(choices);
-  }
-  return object_of(keywords);
-}
-
 /// The types and members that the parsers have requested at one JSON path, from which its schema is
 /// derived.
 struct Observed {
@@ -179,7 +158,7 @@ struct Observed {
     Members properties, nested;
     for (const auto& [key, member] : members) {
       const std::string own = known.contains(key) ? known.at(key) : member.schema(known, has_like);
-      properties.emplace_back(key, has_like ? or_null(own) : own);
+      properties.emplace_back(key, has_like ? any_of({own, R"({"type": "null"})"}) : own);
     }
     if (!properties.empty()) nested.emplace_back("properties", object_of(properties));
     if (!elements.empty()) nested.emplace_back("items", elements.front().schema(known, has_like));

@@ -17,20 +17,20 @@ inline constexpr std::string_view kScenarioFlags = "SCENARIO";
 /// The flags for the length and the cost of a whole run, which do not change a step.
 inline constexpr std::string_view kWholeRunFlags = "--price --allowance --tokens --epochs";
 
-/// One mode of a command and the flags it accepts. A flag listed in neither `reads` nor `ignores`
-/// is rejected.
+/// One mode of a command and the flags it accepts. A flag that it does not read is rejected,
+/// unless it describes the job or is --today or --verbose. Those get a warning, so that one command
+/// line serves several questions about a job.
 struct Mode {
-  std::string_view name;  ///< the mode's name in messages: "--top has no effect on NAME"
+  std::string_view name;  ///< the mode's name in messages: "--top cannot be used for NAME"
   FlagLists reads;
-  /// Flags that have no effect in this mode. They cause a warning instead of an error, because an
-  /// earlier release accepted them.
-  FlagLists ignores = {};
+  /// The flags that describe the job, but have no effect in this mode.
+  std::string_view unused_job_flags = {};
   std::string_view advice = {};  ///< appended to the error message for a rejected flag
   ErrorKind rejection = ErrorKind::kUsage;
 };
 
 /// Checks the flags on the command line against `mode`. Throws if the mode rejects a flag, and
-/// otherwise prints a warning for each flag that the mode ignores.
+/// otherwise prints a warning for each accepted flag that has no effect.
 void check_flags(const Mode& mode, const Options& options);
 /// Warns of the given ones among `flags`, for a mode called `name` that reads all others.
 void warn_of_flags(std::string_view flags, std::string_view name, const Options& options);

@@ -33,39 +33,34 @@ constexpr SearchMode kPlans = {
      .reads = {kScenarioFlags, kResult, kStepFiles, kPlanSpace, kFixedPlan,
                "--gradient-accumulation-steps --gpus --tokens --goal --value-per-day --within "
                "--headroom --time-limit "
-               "--exhaustive --variants --top --why --csv"},
-     .ignores = {"--today"}},
+               "--exhaustive --variants --top --why --csv"}},
     search_plans};
 constexpr SearchMode kRlSettings = {
     {.name = "an RL search on one cluster",
      .reads = {kScenarioFlags, kResult, kRlDegrees,
                "--gpus --tokens --headroom --exhaustive --top"},
-     .ignores = {"--goal --value-per-day --today --free --within --effort --time-limit --variants"},
      .advice = "remove it, or compare several clusters with --topologies"},
     search_rl_settings};
 constexpr SearchMode kClusters = {
     {.name = "a comparison of clusters",
      .reads = {kScenarioFlags, kResult, kStepFiles, kPurchase, kPlanSpace, kFixedPlan,
                "--within --headroom --time-limit --exhaustive"},
-     .ignores = {"--top --variants"},
      .advice = "to compare plans on one cluster, add --topology"},
     search_clusters};
 constexpr SearchMode kRlClusters = {
     {.name = "a comparison of clusters for RL",
-     .reads = {kScenarioFlags, kResult, kPurchase, kRlDegrees, "--headroom --exhaustive"},
-     .ignores = {kPlanSpace, "--within --time-limit --top --variants"}},
+     .reads = {kScenarioFlags, kResult, kPurchase, kRlDegrees, "--headroom --exhaustive"}},
     search_clusters};
 constexpr SearchMode kReplicas = {
     {.name = "a comparison of clusters for a capture",
-     .reads = {kScenarioFlags, kResult, kStepFiles, kPurchase, "--headroom --exhaustive"},
-     .ignores = {kPlanSpace, "--within --time-limit --top --variants"}},
+     .reads = {kScenarioFlags, kResult, kStepFiles, kPurchase, "--headroom --exhaustive"}},
     search_replicas};
 constexpr SearchMode kNetworks = {
     {.name = "a comparison of networks",
      .reads = {kScenarioFlags, kResult, kStepFiles, kPlanSpace, kFixedPlan,
                "--vary --networks --tokens --topologies --gpus --goal --csv --within --headroom "
                "--time-limit --exhaustive"},
-     .ignores = {kWholeRunFlags, "--today --top --variants"},
+     .unused_job_flags = kWholeRunFlags,
      .advice = "networks are compared by their cost per token, for one number of GPUs"},
     search_networks};
 constexpr SearchMode kDesign = {
@@ -74,23 +69,21 @@ constexpr SearchMode kDesign = {
                "--design-network --shares --max-oversubscription --max-planes --networks --gpus "
                "--tokens --within --headroom --exhaustive --json --verbose --report --csv --output "
                "--row"},
-     .ignores = {kWholeRunFlags},
+     .unused_job_flags = kWholeRunFlags,
      .advice = "save the design with -o, and ask that with --topology FILE"},
     search_design};
 constexpr SearchMode kScriptArguments = {
     {.name = "a comparison of a script's arguments",
      .reads = {kScenarioFlags,
                "--vary --goal --within --headroom --json --verbose --report --csv --output --row"},
-     .ignores = {kPlanSpace,
-                 "--tokens --value-per-day --today --time-limit --exhaustive --variants "
-                 "--top --why --launch --slurm --checkpoint --dataset --steps"},
+     .unused_job_flags = "--tokens",
      .advice = "ask that of a capture with the best arguments, which -o saves"},
     search_script_arguments};
 constexpr SearchMode kStudy = {
     {.name = "a study",
      .reads = {kPlanSpace,
                "--goal --headroom --exhaustive --json --csv --store --shard --merge --workers"},
-     .ignores = {"--today --tokenizer --within --variants --verbose --top"},
+     .unused_job_flags = "--tokenizer",
      .advice = "change its scenario, list num_gpus and topology in its \"vary\", and write its "
                "results with --csv"},
     search_study};

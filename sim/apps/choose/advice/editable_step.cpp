@@ -19,7 +19,6 @@ EditableStep::EditableStep(RankRecord rank)
   index_entries();
   find_lifetimes();
   find_successors();
-  borrow_sources();
 }
 
 void EditableStep::find_lifetimes() {
@@ -42,22 +41,6 @@ void EditableStep::find_successors() {
     } else if (const auto same = freed.lower_bound(key);
                same != freed.end() && same->first == key) {
       storages_[freed.extract(same).mapped()].successor = id;
-    }
-  }
-}
-
-/// Fills in missing source lines: an operator without one gets the source line of the allocation
-/// just before it. This is needed for older record files, which store source lines only for
-/// allocations.
-void EditableStep::borrow_sources() {
-  std::uint32_t latest = 0;
-  for (StepEntry& entry : rank_.step) {
-    if (const auto* call = std::get_if<AllocatorCall>(&entry);
-        call && call->kind == AllocatorCall::Kind::kAllocate)
-      latest = allocation(call->allocation).source;
-    if (auto* op = std::get_if<RecordedOperator>(&entry)) {
-      if (op->source == 0 && op->phase != Phase::kOptimizer) op->source = latest;
-      latest = 0;
     }
   }
 }

@@ -102,7 +102,6 @@ class EditableStep {
 
   void find_lifetimes();
   void find_successors();
-  void borrow_sources();
   std::vector<Uses> uses() const;
   void index_entries();
   void merge_changes();

@@ -34,18 +34,8 @@ bool is_in_library(const EditableStep& step, std::uint32_t source) {
   return step.rank().location(source).is_in_library();
 }
 
-bool has_double_backward(const EditableStep& step) {
-  if (step.header().has_double_backward) return true;
-  // Older records lack `has_double_backward`. They label a backward pass with create_graph=True as
-  // recomputation, so look for backward operators in the recompute phase.
-  return std::ranges::any_of(step.operators(), [&](Position at) {
-    return step.op(at).phase == Phase::kRecompute &&
-           step.is(step.op(at), "*_backward *_backward_data");
-  });
-}
-
 bool can_compile(const EditableStep& step) {
-  return capability_of(step.header()) >= 70 && !has_double_backward(step) &&
+  return capability_of(step.header()) >= 70 && !step.header().has_double_backward &&
          !step.header().has_warning("compiled_nothing");
 }
 

@@ -62,11 +62,8 @@ bool runs_code_in(const EditableStep& step, std::string_view part);
 /// cannot edit.
 bool is_in_library(const EditableStep& step, std::uint32_t source);
 
-/// Returns whether the step has a double backward pass, as a gradient penalty requires. Neither
-/// torch.compile nor fused attention supports double backward.
-bool has_double_backward(const EditableStep& step);
-
-/// Returns whether torch.compile can work in the script. Triton needs Volta or a later GPU.
+/// Returns whether torch.compile can work in the script. Triton needs Volta or a later GPU, and
+/// a compiled graph has no double backward pass, which a gradient penalty requires.
 bool can_compile(const EditableStep& step);
 
 /// The risks that all uses of torch.compile share.

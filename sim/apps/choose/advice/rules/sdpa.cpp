@@ -441,7 +441,8 @@ bool has_fused_kernel(const RankHeader& header, const RecordedTensor& query, boo
 }
 
 std::optional<Finding> find_sdpa(const EditableStep& step, const Report&) {
-  if (!step.has("bmm baddbmm") || has_double_backward(step)) return {};
+  // Fused attention has no double backward pass.
+  if (!step.has("bmm baddbmm") || step.header().has_double_backward) return {};
   const Dataflow flow(step);
   std::vector<Attention> found;
   for (const Position at : step.operators()) {
