@@ -23,13 +23,6 @@ bool is_word(std::string_view key) {
   });
 }
 
-/// At most `length` bytes of `text`, not cut inside a UTF-8 sequence; "..." tells of a cut.
-std::string shortened(std::string_view text, std::size_t length) {
-  if (text.size() <= length) return std::string(text);
-  while (length > 0 && (static_cast<unsigned char>(text[length]) & 0xC0) == 0x80) --length;
-  return std::string(text.substr(0, length)) + "...";
-}
-
 /// Python writes Infinity into the config.json of some Hugging Face models. In such a file, this
 /// replaces the word by a string of the same length, which is an error only where it is read.
 void quote_infinities(std::string& text) {
@@ -65,7 +58,7 @@ SharedTree tree_of(std::string text, const std::string& name) {
 std::string member_path(const std::string& path, std::string_view key) {
   if (is_word(key)) return path.empty() ? std::string(key) : path + "." + std::string(key);
   std::string result = path + "[";
-  append_json_string(result, shortened(key, kExcerptLength));
+  append_json_string(result, cut_to_bytes(key, kExcerptLength));
   return result + "]";
 }
 
@@ -256,7 +249,7 @@ std::string JsonValue::excerpt() const {
   if (is_array()) return first_child(node_of(node_)) == 0 ? "[]" : "[...]";
   const std::size_t begin = node_of(node_).begin;
   const std::string_view text(impl_->text);
-  return shortened(text.substr(begin, scalar_end(text, begin) - begin), kExcerptLength);
+  return cut_to_bytes(text.substr(begin, scalar_end(text, begin) - begin), kExcerptLength);
 }
 
 }  // namespace stepcast

@@ -3,6 +3,7 @@
 // depth and size, duplicate keys, exact integers) and never builds its DOM, whose copy and
 // destruction recurse and whose getters truncate.
 #include <algorithm>
+#include <boost/locale/utf.hpp>
 #include <charconv>
 #include <limits>
 #include <map>
@@ -33,7 +34,7 @@ class Cursor {
       if (text_[offset_] == '\n') {
         ++line_;
         column_ = 1;
-      } else if ((static_cast<unsigned char>(text_[offset_]) & 0xC0) != 0x80) {
+      } else if (!boost::locale::utf::utf_traits<char>::is_trail(text_[offset_])) {
         ++column_;
       }
     }

@@ -125,6 +125,14 @@ std::size_t utf8_length(std::string_view text) {
              : static_cast<std::size_t>(end - text.begin());
 }
 
+bool continues_character(char byte) { return boost::locale::utf::utf_traits<char>::is_trail(byte); }
+
+std::string cut_to_bytes(std::string_view text, std::size_t max_bytes, std::string_view ellipsis) {
+  if (text.size() <= max_bytes) return std::string(text);
+  while (max_bytes > 0 && continues_character(text[max_bytes])) --max_bytes;
+  return std::string(text.substr(0, max_bytes)).append(ellipsis);
+}
+
 std::optional<std::size_t> first_invalid_utf8(std::string_view text) {
   for (std::size_t at = 0; at < text.size();) {
     const std::size_t length = (text[at] & 0x80) == 0 ? 1 : utf8_length(text.substr(at));

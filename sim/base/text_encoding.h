@@ -26,6 +26,14 @@ std::string with_line_feeds(std::string text);
 /// none [The Unicode Standard 15, table 3-7].
 std::size_t utf8_length(std::string_view text);
 
+/// Returns whether `byte` continues a UTF-8 character instead of starting one.
+bool continues_character(char byte);
+
+/// Returns `text` if it has at most `max_bytes`. Otherwise returns the characters that fit into
+/// `max_bytes`, followed by `ellipsis`.
+std::string cut_to_bytes(std::string_view text, std::size_t max_bytes,
+                         std::string_view ellipsis = "...");
+
 /// Returns the offset of the first byte that is not valid UTF-8, as in files saved in a Windows
 /// code page.
 std::optional<std::size_t> first_invalid_utf8(std::string_view text);

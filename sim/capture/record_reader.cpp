@@ -5,6 +5,7 @@
 #include "sim/base/error.h"
 #include "sim/base/json_fields.h"
 #include "sim/base/plain_text.h"
+#include "sim/base/text_encoding.h"
 #include "sim/base/words.h"
 #include "sim/capture/record.h"
 
@@ -178,10 +179,7 @@ class RecordReader {
   /// characters are rejected.
   std::string checked(std::string_view text) const {
     if (has_control_characters(text)) reject_damaged("a text has control characters");
-    if (text.size() <= kLongestText) return std::string(text);
-    std::size_t end = kLongestText;
-    while (end > 0 && (text[end] & 0xc0) == 0x80) --end;  // Do not split a UTF-8 character.
-    return std::string(text.substr(0, end)) + "...";
+    return cut_to_bytes(text, kLongestText);
   }
 
   void read_header() {

@@ -1,6 +1,7 @@
 #include "sim/predict/length_waits.h"
 
 #include <algorithm>
+#include <boost/pending/disjoint_sets.hpp>
 #include <map>
 #include <numeric>
 #include <set>
@@ -45,21 +46,16 @@ std::size_t replicas_in_lockstep(const Job& job, std::size_t replicas, std::size
   for (const RankPlace& place : job.ranks)
     for (const Channel channel : channels[place.program])
       if (place.at(channel) != kNone) groups.insert(place.at(channel));
-  // Union-find: replicas that share a collective in every microbatch end up in the same set.
-  std::vector<std::size_t> parent(replicas);
-  std::iota(parent.begin(), parent.end(), 0);
-  const auto root = [&](std::size_t replica) {
-    while (parent[replica] != replica) replica = parent[replica] = parent[parent[replica]];
-    return replica;
-  };
+  // Replicas that share a collective in every microbatch end up in the same set.
+  boost::disjoint_sets_with_storage<> sets(replicas);
   for (const std::uint32_t group : groups) {
     const std::vector<Rank>& ranks = job.groups[group].ranks;
-    const std::size_t first = root(job.ranks[ranks.front()].dp_index);
-    for (const Rank rank : ranks) parent[root(job.ranks[rank].dp_index)] = first;
+    for (const Rank rank : ranks)
+      sets.union_set<std::size_t>(job.ranks[ranks.front()].dp_index, job.ranks[rank].dp_index);
   }
   std::size_t count = 0;
   for (std::size_t replica = 0; replica < replicas; ++replica)
-    count += root(replica) == root(0) ? 1 : 0;
+    count += sets.find_set(replica) == sets.find_set(std::size_t{0}) ? 1 : 0;
   return count;
 }
 

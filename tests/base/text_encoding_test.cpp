@@ -10,6 +10,11 @@ namespace {
 
 using namespace std::string_literals;
 
+TEST(TextEncoding, ACutKeepsCharactersWhole) {
+  EXPECT_EQ(cut_to_bytes("caf\xC3\xA9", 5), "caf\xC3\xA9");
+  EXPECT_EQ(cut_to_bytes("caf\xC3\xA9", 4), "caf...");
+}
+
 TEST(TextEncoding, MarksAndUtf16BecomePlainUtf8) {
   EXPECT_EQ(utf8_text("{\"a\": 1}", "f"), "{\"a\": 1}");
   EXPECT_EQ(utf8_text("\xEF\xBB\xBF{}", "f"), "{}");

@@ -5,6 +5,7 @@
 #include <numeric>
 
 #include "sim/base/text/text_wrap.h"
+#include "sim/base/text_encoding.h"
 
 namespace stepcast {
 namespace {
@@ -12,7 +13,7 @@ namespace {
 /// Counts the characters of UTF-8 text.
 std::size_t width_of(const std::string& cell) {
   return static_cast<std::size_t>(
-      std::ranges::count_if(cell, [](char byte) { return (byte & 0xc0) != 0x80; }));
+      std::ranges::count_if(cell, [](char byte) { return !continues_character(byte); }));
 }
 
 bool spans(const Table& table, const Table::Row& row, std::size_t column) {

@@ -6,6 +6,7 @@
 
 #include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
+#include "sim/base/text_encoding.h"
 
 namespace stepcast {
 namespace {
@@ -177,12 +178,9 @@ class LayoutMaker {
   }
 
   /// To ten bytes, and not in the middle of a letter of several bytes.
-  static std::string cut(std::string name) {
+  static std::string cut(const std::string& name) {
     constexpr std::size_t kMost = 10;
-    if (name.size() <= kMost) return name;
-    std::size_t end = kMost - 1;
-    while (end > 0 && (static_cast<unsigned char>(name[end]) & 0xC0) == 0x80) --end;
-    return name.substr(0, end) + "…";
+    return name.size() <= kMost ? name : cut_to_bytes(name, kMost - 1, "…");
   }
 
   void lay_out_level(std::size_t level, int y) {

@@ -1,38 +1,23 @@
-// A union-find structure over the integers 0 to size - 1.
+// Boost's union-find structure over the integers 0 to size - 1.
 #pragma once
 
-#include <algorithm>
+#include <boost/iterator/counting_iterator.hpp>
+#include <boost/pending/disjoint_sets.hpp>
 #include <cstddef>
-#include <numeric>
-#include <vector>
 
 namespace stepcast {
 
-class DisjointSets {
- public:
-  explicit DisjointSets(std::size_t size) : parents_(size) {
-    std::iota(parents_.begin(), parents_.end(), std::size_t{0});
-  }
+using DisjointSets = boost::disjoint_sets_with_storage<>;
+using SetMember = boost::counting_iterator<std::size_t>;
 
-  /// Returns the representative of the set that contains `member`, which is the set's smallest
-  /// element.
-  std::size_t find(std::size_t member) {
-    while (parents_[member] != member) member = parents_[member] = parents_[parents_[member]];
-    return member;
-  }
-  void unite(std::size_t a, std::size_t b) {
-    const std::size_t first = find(a), second = find(b);
-    parents_[std::max(first, second)] = std::min(first, second);
-  }
+inline bool is_one_set(DisjointSets& sets) {
+  return sets.count_sets(SetMember(0), SetMember(sets.parents().size())) <= 1;
+}
 
-  bool is_one_set() {
-    for (std::size_t member = 0; member < parents_.size(); ++member)
-      if (find(member) != 0) return false;
-    return true;
-  }
-
- private:
-  std::vector<std::size_t> parents_;
-};
+/// Makes each set's smallest element its representative, whatever the order of the unions was.
+inline void represent_by_smallest(DisjointSets& sets) {
+  sets.compress_sets(SetMember(0), SetMember(sets.parents().size()));
+  sets.normalize_sets(SetMember(0), SetMember(sets.parents().size()));
+}
 
 }  // namespace stepcast

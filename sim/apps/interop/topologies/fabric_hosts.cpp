@@ -55,15 +55,15 @@ std::set<std::size_t> main_parts(DisjointSets& parts, const FabricSketch& sketch
   std::vector<double> bandwidths(sketch.switches.size());
   for (const HostSketch& host : sketch.hosts)
     for (const HostPort& port : host.ports)
-      bandwidths[parts.find(port.leaf)] += sketch.has_speeds ? port.speed : 1;
+      bandwidths[parts.find_set(port.leaf)] += sketch.has_speeds ? port.speed : 1;
   const auto largest =
       static_cast<std::size_t>(std::ranges::max_element(bandwidths) - bandwidths.begin());
   std::map<std::size_t, double> shared = {{largest, 0}};
   for (const HostSketch& host : sketch.hosts)
     if (sketch.has_speeds && std::ranges::any_of(host.ports, [&](const HostPort& port) {
-          return parts.find(port.leaf) == largest;
+          return parts.find_set(port.leaf) == largest;
         }))
-      for (const HostPort& port : host.ports) shared[parts.find(port.leaf)] += port.speed;
+      for (const HostPort& port : host.ports) shared[parts.find_set(port.leaf)] += port.speed;
   std::set<std::size_t> kept = {largest};
   for (const auto& [part, bandwidth] : shared)
     if (bandwidth > 0.75 * bandwidths[largest]) kept.insert(part);
@@ -77,10 +77,11 @@ bool join_planes(std::size_t each, FabricSketch& sketch) {
   DisjointSets joined(sketch.switches.size());
   for (const HostSketch& host : sketch.hosts)
     for (std::size_t i = 0; i < host.ports.size(); ++i)
-      joined.unite(host.ports[i].leaf, host.ports[i - i % each].leaf);
+      joined.union_set(host.ports[i].leaf, host.ports[i - i % each].leaf);
+  represent_by_smallest(joined);
   std::map<std::size_t, std::set<std::size_t>> leaves;
   for (const HostSketch& host : sketch.hosts)
-    for (const HostPort& port : host.ports) leaves[joined.find(port.leaf)].insert(port.leaf);
+    for (const HostPort& port : host.ports) leaves[joined.find_set(port.leaf)].insert(port.leaf);
   if (std::ranges::any_of(leaves, [&](const auto& set) { return set.second.size() != each; })) {
     if (std::ranges::any_of(leaves, [](const auto& set) { return set.second.size() > 1; }))
       sketch.warnings.push_back(warning_note(
@@ -89,10 +90,10 @@ bool join_planes(std::size_t each, FabricSketch& sketch) {
     return false;
   }
   for (HostSketch& host : sketch.hosts)
-    for (HostPort& port : host.ports) port.leaf = joined.find(port.leaf);
+    for (HostPort& port : host.ports) port.leaf = joined.find_set(port.leaf);
   for (CableSketch& cable : sketch.cables) {
-    cable.a = joined.find(cable.a);
-    cable.b = joined.find(cable.b);
+    cable.a = joined.find_set(cable.a);
+    cable.b = joined.find_set(cable.b);
   }
   return true;
 }
@@ -154,12 +155,13 @@ void keep_named_hosts(const std::string& names, FabricSketch& sketch) {
 
 void keep_connected_hosts(FabricSketch& sketch) {
   DisjointSets parts(sketch.switches.size());
-  for (const CableSketch& cable : sketch.cables) parts.unite(cable.a, cable.b);
+  for (const CableSketch& cable : sketch.cables) parts.union_set(cable.a, cable.b);
+  represent_by_smallest(parts);
   const std::set<std::size_t> kept = main_parts(parts, sketch);
   std::set<std::string> leaves;
   for (HostSketch& host : sketch.hosts)
     std::erase_if(host.ports, [&](const HostPort& port) {
-      if (kept.contains(parts.find(port.leaf))) return false;
+      if (kept.contains(parts.find_set(port.leaf))) return false;
       leaves.insert(sketch.switches[port.leaf].name);
       return true;
     });

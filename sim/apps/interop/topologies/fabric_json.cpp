@@ -80,8 +80,8 @@ class FabricWriter {
  private:
   bool is_connected() const {
     DisjointSets parts(levels_.groups.size());
-    for (const auto& link : levels_.links) parts.unite(link.first.first, link.first.second);
-    return parts.is_one_set();
+    for (const auto& link : levels_.links) parts.union_set(link.first.first, link.first.second);
+    return is_one_set(parts);
   }
 
   /// Returns the number of switches to write for the switch group `group`. A leaf switch of the

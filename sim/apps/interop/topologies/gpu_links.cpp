@@ -109,8 +109,8 @@ void join_by_pairs(NodeSketch& sketch) {
   if (!is_uneven_by_design) warn_of_missing_links(links, unlinked_pairs(sketch), sketch);
   DisjointSets islands(links.size());
   for (const MeshLink& link : sketch.nvlinks)
-    islands.unite(static_cast<std::size_t>(link.a), static_cast<std::size_t>(link.b));
-  sketch.joints = !sketch.nvlinks.empty() && islands.is_one_set() ? Joints::kPairs : Joints::kPcie;
+    islands.union_set(static_cast<std::size_t>(link.a), static_cast<std::size_t>(link.b));
+  sketch.joints = !sketch.nvlinks.empty() && is_one_set(islands) ? Joints::kPairs : Joints::kPcie;
 }
 
 void group_by_pcie(const std::vector<std::size_t>& switches,

@@ -41,7 +41,7 @@ class LevelFinder {
     result.group_of.assign(levels_.size(), kUnusedSwitch);
     std::map<std::size_t, std::size_t> numbers;
     for (const std::size_t index : order_) {
-      const auto [number, is_new] = numbers.emplace(sets_.find(index), numbers.size());
+      const auto [number, is_new] = numbers.emplace(sets_.find_set(index), numbers.size());
       if (is_new) result.groups.push_back({sketch_.switches[index].name, levels_[index], 0});
       ++result.groups[result.group_of[index] = number->second].switches;
     }
@@ -87,15 +87,18 @@ class LevelFinder {
         const auto [known, is_new] = has_one_neighbor.emplace(link.first, false);
         if (is_new && levels_[index] > 0) known->second = is_linked_only_to(link.first, index);
         if (!known->second)
-          sets_.unite(parent_of.emplace(sets_.find(index), link.first).first->second, link.first);
+          sets_.union_set(parent_of.emplace(sets_.find_set(index), link.first).first->second,
+                          link.first);
       }
+    represent_by_smallest(sets_);
   }
 
   /// Returns whether all used neighbors of the switch `index` are in the same group as the switch
   /// `member`.
   bool is_linked_only_to(std::size_t index, std::size_t member) {
     return std::ranges::all_of(neighbors_[index], [&](const auto& link) {
-      return levels_[link.first] == kUnusedSwitch || sets_.find(link.first) == sets_.find(member);
+      return levels_[link.first] == kUnusedSwitch ||
+             sets_.find_set(link.first) == sets_.find_set(member);
     });
   }
 
@@ -107,10 +110,11 @@ class LevelFinder {
       std::map<std::size_t, std::set<std::size_t>> around;
       for (const std::size_t index : order_)
         for (const auto& link : neighbors_[index])
-          if (levels_[link.first] != kUnusedSwitch && sets_.find(link.first) != sets_.find(index))
-            around[sets_.find(index)].insert(sets_.find(link.first));
+          if (levels_[link.first] != kUnusedSwitch &&
+              sets_.find_set(link.first) != sets_.find_set(index))
+            around[sets_.find_set(index)].insert(sets_.find_set(link.first));
       std::erase_if(order_, [&](std::size_t index) {
-        if (levels_[index] > 0 && around[sets_.find(index)].size() < 2)
+        if (levels_[index] > 0 && around[sets_.find_set(index)].size() < 2)
           levels_[index] = kUnusedSwitch;
         return levels_[index] == kUnusedSwitch;
       });
@@ -123,7 +127,7 @@ class LevelFinder {
     std::map<std::size_t, std::map<std::size_t, std::size_t>> totals;
     for (const std::size_t index : order_)
       for (const auto& [above, count] : uplinks_of(index))
-        totals[sets_.find(above)][index] += count;
+        totals[sets_.find_set(above)][index] += count;
     std::vector<std::string> missing;
     for (const auto& group : totals) {
       // For each uplink count, the number of switches with that count, and one such switch.
@@ -156,7 +160,7 @@ class LevelFinder {
   void warn_of_slow_cables() {
     const auto level_of = [&](const CableSketch& cable) {
       return std::pair(levels_[cable.a] + levels_[cable.b],
-                       sketch_.has_speeds ? 0 : sets_.find(cable.b));
+                       sketch_.has_speeds ? 0 : sets_.find_set(cable.b));
     };
     std::map<std::pair<std::size_t, std::size_t>, std::map<double, std::size_t>> counts;
     for (const CableSketch& cable : sketch_.cables)

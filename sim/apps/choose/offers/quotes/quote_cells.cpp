@@ -169,7 +169,7 @@ QuoteWords quote_words(const std::string& text) {
       size = leading_letters(rest);
       words.emplace_back(rest.substr(0, size));
     } else if (first >= 0x80) {
-      while (size < rest.size() && (rest[size] & 0xC0) == 0x80) ++size;
+      while (size < rest.size() && continues_character(rest[size])) ++size;
       // The UTF-8 multiplication sign becomes "x". Punctuation (U+2000 to U+203F), such as dashes
       // and footnote daggers, only separates words.
       if (rest.starts_with("\xC3\x97"))
