@@ -12,7 +12,6 @@
 
 #include "sim/base/error.h"
 #include "sim/base/file_pieces.h"
-#include "sim/base/input/file_cache.h"
 #include "sim/base/input/input_file.h"
 #include "sim/base/input_guard.h"
 #include "sim/base/output/output_path.h"
@@ -69,12 +68,7 @@ std::string read_file_bytes(const std::string& path, std::size_t max_bytes) {
 }
 
 std::string read_text_file(const std::string& path, std::size_t max_bytes) {
-  static auto& cache =
-      *new FileCache<std::string>([](const std::string& bytes) { return bytes.size(); });
-  const auto read = [&] { return read_to_end(InputFile(path).contents(), max_bytes); };
-  std::string bytes = cache.get(path, read);
-  if (bytes.size() > max_bytes) bytes = read();  // The caller that cached it had a higher limit.
-  return with_line_feeds(utf8_text(std::move(bytes), path));
+  return with_line_feeds(utf8_text(read_to_end(InputFile(path).contents(), max_bytes), path));
 }
 
 void check_can_write(const std::string& path) {

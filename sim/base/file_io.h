@@ -13,8 +13,7 @@ namespace stepcast {
 std::string read_file_bytes(const std::string& path, std::size_t max_bytes);
 
 /// Returns the text of a file, in UTF-8 and with line feeds as line ends, however it is compressed,
-/// archived or encoded. An unchanged file is read once (input/file_cache.h). Throws as
-/// read_file_bytes(), InputFile and utf8_text() do.
+/// archived or encoded. Throws as read_file_bytes(), InputFile and utf8_text() do.
 std::string read_text_file(const std::string& path, std::size_t max_bytes);
 
 /// Writes `text` with a ReplacingFile (file_pieces.h), so that readers see the old file or the new

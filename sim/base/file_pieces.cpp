@@ -271,14 +271,11 @@ std::optional<FileVersion> version_of(const std::string& path) {
   const milliseconds resolution(changed.tv_nsec != 0 ? 20 : 2020);
   const duration<double> since_epoch(static_cast<double>(changed.tv_sec) + changed.tv_nsec / 1e9);
   if (system_clock::now().time_since_epoch() < since_epoch + resolution) return std::nullopt;
-  return FileVersion{facts.stx_dev_major,
-                     facts.stx_dev_minor,
-                     facts.stx_ino,
-                     facts.stx_size,
-                     static_cast<std::uint64_t>(changed.tv_sec),
-                     changed.tv_nsec,
-                     static_cast<std::uint64_t>(modified.tv_sec),
-                     modified.tv_nsec};
+  return FileVersion{.device = std::uint64_t{facts.stx_dev_major} << 32 | facts.stx_dev_minor,
+                     .inode = facts.stx_ino,
+                     .size = facts.stx_size,
+                     .changed = {changed.tv_sec, changed.tv_nsec},
+                     .modified = {modified.tv_sec, modified.tv_nsec}};
 }
 
 /// Opens with O_NONBLOCK so that a named pipe is rejected below, instead of blocking until a writer

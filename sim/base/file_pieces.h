@@ -7,7 +7,7 @@
 //   file.commit();  // the new model.safetensors appears only now
 #pragma once
 
-#include <array>
+#include <compare>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
@@ -82,8 +82,13 @@ class ReplacingFile {
 /// such an input. Throws Error(kIo).
 bool spool_if_piped(const std::string& path);
 
-/// Identifies a file and the state of its contents: device, inode, size and times of change.
-using FileVersion = std::array<std::uint64_t, 8>;
+/// Identifies a file and the state of its contents.
+struct FileVersion {
+  std::uint64_t device = 0, inode = 0, size = 0;
+  std::pair<std::int64_t, std::uint32_t> changed, modified;  ///< seconds and nanoseconds
+
+  auto operator<=>(const FileVersion&) const = default;
+};
 
 /// Returns the version of the regular file that RegularFile would open for `path`. Returns nothing
 /// if there is no such file, or if it could change without getting another version: a generated

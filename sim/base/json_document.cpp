@@ -71,8 +71,8 @@ JsonDocument read_json_file(const std::string& path) {
     return tree->text.capacity() + tree->pool.capacity() +
            tree->nodes.capacity() * sizeof(JsonNode);
   });
-  const SharedTree tree =
-      cache.get(path, [&] { return tree_of(read_text_file(path, kMaxJsonBytes), path); });
+  const SharedTree tree = cache.get(
+      path, version_of(path), [&] { return tree_of(read_text_file(path, kMaxJsonBytes), path); });
   if (tree->file == path) return JsonDocument(tree);
   // The file was parsed under another path. Messages and relative references need this one.
   auto renamed = std::make_shared<JsonDocument::Impl>(*tree);

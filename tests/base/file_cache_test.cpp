@@ -27,7 +27,7 @@ class FileCacheTest : public testing::Test {
   /// Gets a value of `size` bytes for `file`, and returns whether that has read the file.
   bool reads(const std::string& file, std::size_t size) {
     bool has_read = false;
-    cache_.get(file, [&] {
+    cache_.get(file, version_of(file), [&] {
       has_read = true;
       return size;
     });

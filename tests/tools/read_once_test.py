@@ -92,10 +92,14 @@ class ReadOnce(unittest.TestCase):
 
     def test_a_worker_sees_every_change(self) -> None:
         self.start_worker()
+
+        def parameters(model: str = "model.json") -> int:
+            return int(json.loads(self.predict("--json", model=model)["output"])["parameters"])
+
         answers = {}
         for layers in 2, 3:
             self.write_model(self.folder / f"{layers}.json", layers)
-            answers[layers] = self.predict(model=f"{layers}.json")["output"]
+            answers[layers] = parameters(f"{layers}.json")
         self.assertNotEqual(answers[2], answers[3])
         stamp = self.model.stat().st_mtime_ns
         for turn, layers in enumerate([3, 2] * 5):  # the same inode, size and modification time
@@ -103,10 +107,10 @@ class ReadOnce(unittest.TestCase):
             os.utime(self.model, ns=(stamp, stamp))
             if turn % 3 == 0:
                 settle(self.model)
-            self.assertEqual(self.predict()["output"], answers[layers])
+            self.assertEqual(parameters(), answers[layers])
         (self.folder / "3.json").replace(self.model)
         settle(self.model)
-        self.assertEqual(self.predict()["output"], answers[3])
+        self.assertEqual(parameters(), answers[3])
         self.model.unlink()
         self.assertIn("cannot open", self.predict()["message"])
 

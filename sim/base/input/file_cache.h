@@ -18,17 +18,18 @@ namespace stepcast {
 template <typename Value>
 class FileCache {
  public:
-  /// The cache is emptied when its values would exceed this size. It keeps no value that is larger
-  /// than a quarter of it.
-  static constexpr std::size_t kMaxBytes = std::size_t{32} << 20;
+  /// The cache is emptied when its values would exceed kMaxBytes. It keeps no value that is larger
+  /// than kMaxValueBytes.
+  static constexpr std::size_t kMaxBytes = std::size_t{32} << 20, kMaxValueBytes = kMaxBytes / 4;
 
   /// `size_of` returns the bytes of memory that a value holds.
   explicit FileCache(std::size_t (*size_of)(const Value&)) : size_of_(size_of) {}
 
-  /// Returns the value of the file `path`, which `read` produces unless it is cached. Either way,
-  /// the file counts as an input of the running command. Errors of `read` are not cached.
-  Value get(const std::string& path, const std::function<Value()>& read) {
-    const std::optional<FileVersion> version = version_of(path);
+  /// Returns the value of the file `path`, which `read` produces unless it is cached. `version` is
+  /// the result of version_of(path). The file counts as an input of the running command, even if
+  /// it is not read. Errors of `read` are not cached.
+  Value get(const std::string& path, const std::optional<FileVersion>& version,
+            const std::function<Value()>& read) {
     if (!version) return read();
     note_input(path);
     std::unique_lock lock(mutex_);
@@ -37,7 +38,7 @@ class FileCache {
     Value value = read();
     constexpr std::size_t kBytesOfEntry = 256;
     const std::size_t size = size_of_(value) + kBytesOfEntry;
-    if (size > kMaxBytes / 4 || version_of(path) != version) return value;
+    if (size > kMaxValueBytes || version_of(path) != version) return value;
     lock.lock();
     if ((bytes_ += size) > kMaxBytes) {
       values_.clear();

@@ -7,6 +7,7 @@
 
 #include "sim/base/error.h"
 #include "sim/base/file_pieces.h"
+#include "sim/base/input/file_cache.h"
 #include "sim/base/plain_text.h"
 
 namespace stepcast {
@@ -52,9 +53,7 @@ std::string member_name(const ByteStream& member) {
   return member.name().substr(member.name().rfind('/') + 1);
 }
 
-}  // namespace
-
-ByteStream stored_bytes(const std::string& path) {
+ByteStream opened_file(const std::string& path) {
   const auto file = std::make_shared<RegularFile>(path);
   // Use the file size only to choose the chunk size, and read until EOF: files under /proc report a
   // size of 0, and a log may grow while it is read.
@@ -62,6 +61,19 @@ ByteStream stored_bytes(const std::string& path) {
   return {path, [file, piece_size](std::string& piece) {
             piece.resize(piece_size);
             piece.resize(file->read_next(std::as_writable_bytes(std::span(piece))));
+          }};
+}
+
+}  // namespace
+
+ByteStream stored_bytes(const std::string& path) {
+  using Cache = FileCache<std::string>;
+  static auto& cache = *new Cache([](const std::string& bytes) { return bytes.size(); });
+  const std::optional<FileVersion> version = version_of(path);
+  if (!version || version->size > Cache::kMaxValueBytes) return opened_file(path);
+  const auto read = [&] { return std::string(opened_file(path).peek(std::string::npos)); };
+  return {path, [bytes = cache.get(path, version, read)](std::string& piece) mutable {
+            piece = std::exchange(bytes, "");
           }};
 }
 

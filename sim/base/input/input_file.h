@@ -17,7 +17,8 @@ namespace stepcast {
 inline constexpr std::uint64_t kMaxInputBytes = std::uint64_t{8} << 30;
 
 /// Returns the raw bytes of a regular file, without decompressing them. Throws Error(kIo) if `path`
-/// cannot be opened or read, or is a folder, pipe or device.
+/// cannot be opened or read, or is a folder, pipe or device. A small file is opened once in a
+/// process, unless it changes (file_cache.h).
 ByteStream stored_bytes(const std::string& path);
 
 /// An input file that may be compressed or an archive. Its methods and streams throw Error(kInput)
