@@ -7,7 +7,7 @@
 #include "sim/base/error.h"
 #include "sim/engine/contention.h"
 #include "sim/engine/hashing/populations.h"
-#include "sim/engine/link_folder.h"
+#include "sim/engine/link_use.h"
 #include "sim/program/channels.h"
 
 namespace stepcast {

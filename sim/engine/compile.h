@@ -35,7 +35,7 @@ struct RankTiming {
   /// By channel. Of those whose transfers depend on no other rank class, the times by transfer
   /// index, kNever where the program asks for no such transfer. Empty for others.
   std::array<std::vector<double>, kMaxChannels> local_times;
-  /// A channel with local times whose other members are other rank classes (joint_maps.h).
+  /// A channel with local times whose other members are other rank classes (rank_walk.h).
   std::optional<Channel> joint = {};
 
   bool is_local(Channel channel) const {

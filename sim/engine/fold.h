@@ -14,7 +14,7 @@
 // multiset of (channel class, weight); hence alike channels get equal rates, and have equal bytes:
 // they end together. Induction over the events gives the claim. One channel of a class then stands
 // for all, if a link carries for it the weight of all members on one link of its class
-// (link_folder.h).
+// (link_use.h).
 #pragma once
 
 #include <cstdint>

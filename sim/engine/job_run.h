@@ -18,7 +18,7 @@ struct EngineChoices {
   bool with_account =
       true;  ///< false: times by cause and spans are left out in spite of the options
   FlowSolver* solver = nullptr;  ///< null, or at message fidelity: SimGrid's
-  /// Evaluates collectives in joint maps (joint_maps.h) where no times by cause are asked for.
+  /// Evaluates collectives in joint maps (rank_walk.h) where no times by cause are asked for.
   bool joint_maps = false;
   /// The one choice that changes results: how lucky the hash of a fabric with hashed cables is.
   HashOutcome hash = HashOutcome::kMean;

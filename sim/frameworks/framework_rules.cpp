@@ -1,18 +1,57 @@
 #include "sim/frameworks/framework_rules.h"
 
 #include <algorithm>
+#include <utility>
+#include <vector>
 
 #include "sim/base/plain_text.h"
 #include "sim/frameworks/accelerate_rules.h"
-#include "sim/frameworks/fine_tuning_rules.h"
 #include "sim/frameworks/framework_check.h"
 #include "sim/frameworks/megatron_rules.h"
 #include "sim/frameworks/torchtitan_rules.h"
 #include "sim/model/composition.h"
 #include "sim/plan/schedules/schedules.h"
+#include "sim/scenario/scenario.h"
 
 namespace stepcast {
 namespace {
+
+// Checks which parallelism plans torchtune and Unsloth can run. The model architecture is not
+// checked, because stepcast does not export configurations for these frameworks.
+
+void check_whole_layers(FrameworkCheck& check, const Plan& plan) {
+  check.check_data_parallel_only("is modeled with data parallelism only; use 1");
+  check.reject_if(plan.replicas.offload_activations && plan.recompute != Recompute::kFull,
+                  "plan.offload_activations",
+                  "offloads activations only together with checkpointing; use recompute \"full\"");
+}
+
+/// Returns every reason why torchtune's single-device and FSDP2 recipes cannot run `plan`.
+std::vector<Problem> check_torchtune(const Scenario& scenario, const Plan& plan) {
+  FrameworkCheck check("torchtune", scenario, plan);
+  check_whole_layers(check, plan);
+  const Offload offload = plan.replicas.offload;
+  const bool uses_fsdp = plan.zero_stage == 3;
+  check.reject_if(!uses_fsdp && (plan.dp > 1 || plan.zero_stage > 0), "plan.zero_stage",
+                  "always uses FSDP on several GPUs; use 3");
+  check.reject_if(
+      offload != Offload::kNone && offload != (uses_fsdp ? Offload::kWeights : Offload::kOptimizer),
+      "plan.offload", "offloads \"weights\" with FSDP, or the \"optimizer\" on one GPU");
+  const BaseWeights weights = base_weights_of(scenario.training);
+  check.reject_if(weights == BaseWeights::kInt8 || weights == BaseWeights::kGptqInt4,
+                  "training.base_weights", "quantizes weights only to NF4; use \"nf4_double\"");
+  return std::move(check).take();
+}
+
+/// Returns every reason why Unsloth, on one GPU or with DDP, cannot run `plan`.
+std::vector<Problem> check_unsloth(const Scenario& scenario, const Plan& plan) {
+  FrameworkCheck check("Unsloth", scenario, plan);
+  check_whole_layers(check, plan);
+  check.reject_if(plan.zero_stage > 0, "plan.zero_stage", "has neither ZeRO nor FSDP; use 0");
+  check.reject_if(plan.replicas.offload != Offload::kNone, "plan.offload",
+                  "offloads only activations; use offload_activations");
+  return std::move(check).take();
+}
 
 /// Returns the reasons why DeepSpeed's engine, with the layers of Megatron-DeepSpeed, cannot run
 /// `plan`.

@@ -2,12 +2,66 @@
 
 #include <algorithm>
 #include <utility>
+#include <vector>
 
-#include "sim/lowering/fresh_gradients.h"
 #include "sim/lowering/pipeline/pass_turns.h"
+#include "sim/lowering/stage_buffers.h"
 
 namespace stepcast {
 namespace {
+
+// Handles "fresh" weight gradients: buffers that a backward pass allocates and overwrites, instead
+// of accumulating into a buffer that was zeroed at the start of the step.
+
+/// Returns a vector, indexed by WeightId, that tells whether any kernel of the graph writes that
+/// weight's gradient.
+std::vector<bool> gradients_written(const OperatorGraph& graph) {
+  std::vector<bool> written(graph.weights.size());
+  for (const Operator& op : graph.operators)
+    for (const auto* const calls : {&op.backward, &op.wgrad})
+      for (const KernelCall& call : *calls)
+        for (const OperandRef& ref : call.operands)
+          if (ref.source == OperandRef::Source::kWeightGradient) written[ref.id] = true;
+  return written;
+}
+
+/// Returns whether the backward pass of a microbatch with `role` allocates new weight-gradient
+/// buffers and overwrites them, instead of accumulating into buffers that were zeroed at the start
+/// of the step.
+bool has_fresh_gradients(const Step& step, MicrobatchRole role) {
+  if (step.splits_gradients()) return role.first || !step.defers_grad_sync();
+  return step.has_transient_gradients();
+}
+
+/// Allocates the weight-gradient buffers that are first written by the backward pass of `graph` (a
+/// layer, the embedding or the head). Zeroes the elements that no kernel writes: padding, and
+/// weights without a gradient.
+void allocate_gradients(StageWriter& writer, const GraphInstance& graph) {
+  const std::vector<bool> written = gradients_written(graph.graph());
+  for (const WeightBuffers* weights : graph.weights_that(&WeightBuffers::begins_gradient)) {
+    const ParameterGroup& group = weights->group();
+    if (!group.trained()) continue;
+    const BufferId buffer = weights->made == kNone ? weights->gradients : weights->made;
+    writer.alloc(buffer);
+    const std::int64_t held = writer.program().whole(buffer).layout.elements();
+    Compute zero{.kernel = {.kind = KernelKind::kCopy, .dtype = group.computed}};
+    const auto add = [&](std::int64_t offset, std::int64_t count) {
+      if (count == 0 || offset >= held) return;
+      zero.kernel.dims[0] += count;
+      zero.operands.push_back({.view = {}, .access = Access::kRead});
+      zero.operands.push_back(
+          {.view = {.buffer = buffer, .layout = Layout::dense(1, count, offset)},
+           .access = Access::kWrite});
+    };
+    for (const WeightRun& run : weights->placement->runs)
+      add(run.offset + run.count - run.padding, run.padding);
+    for (WeightId id = 0; id < written.size(); ++id)
+      if (const Weight& weight = graph.graph().weights[id]; !written[id] && group.holds(weight))
+        add(weight.home == WeightHome::kWordEmbedding ? 0 : weights->placement->offsets[id],
+            weight.shape.elements());
+    if (!zero.operands.empty()) writer.compute(std::move(zero));
+  }
+}
 
 /// Returns the CPU overhead of DTensor dispatch for one forward or backward call of an eager
 /// operator, in units of kernel launches.

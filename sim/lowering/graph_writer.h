@@ -75,7 +75,7 @@ class GraphWriter {
   const Step& step_;
   const GroupChannels& groups_;
   const GraphInstance& instance_;
-  bool overwrites_;  ///< Weight gradients are overwritten, not accumulated (fresh_gradients.h).
+  bool overwrites_;  ///< Weight gradients are overwritten, not accumulated.
   bool allocated_ = false;
   Pass pass_{};
   GradientHook hook_;

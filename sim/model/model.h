@@ -10,7 +10,6 @@
 
 #include "sim/base/json_fields.h"
 #include "sim/model/experts.h"
-#include "sim/model/latent_attention.h"
 #include "sim/model/mixers.h"
 
 namespace stepcast {

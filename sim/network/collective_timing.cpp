@@ -8,10 +8,47 @@
 #include "sim/base/error.h"
 #include "sim/network/long_links.h"
 #include "sim/network/nccl_channels.h"
-#include "sim/network/schedule_timing.h"
 
 namespace stepcast {
 namespace {
+
+// The closed form of algorithms that schedule_loads.h follows: their steps one after the other, in
+// Simple, each as long as a hop and the bytes of its busiest link. In symbols of
+// collective_timing.h, with a power of two of ranks, b the bandwidth of a GPU inside its node and B
+// that of its NIC, this is
+//
+//   halving_doubling  2 log2 n hops, 2 S (1 - 1/g) / b + 2 S (1/g - 1/n) / B
+//   hierarchical      2 (g-1) + 2 (N-1) hops, 2 S (g-1)/g / b + 2 S (N-1)/n / B
+//   torus             2 d (a-1) hops, 2 S (n-1)/n over all 2 d links of a GPU
+//
+// all_gather and reduce_scatter take half of an all_reduce. No measurement stands behind it: it
+// borrows the ring's costs per hop and its efficiency.
+
+/// `loads` of the group must have no refusal. The profile was made for_generation().
+CollectiveTiming schedule_timing(const GroupGeometry& group, const NetworkProfile& profile,
+                                 const ScheduleLoads& loads, double size, double slowdown = 1) {
+  const ProtocolCosts& costs = profile.protocols[static_cast<std::size_t>(Protocol::kSimple)];
+  const double chunk = size / loads.chunks;
+  const Hops hops = ring_hops(group, profile, Protocol::kSimple, chunk);
+  const double intra = profile.intra_efficiency * costs.ring_efficiency;
+  const double inter = inter_efficiency_of(group, profile) * costs.ring_efficiency / slowdown;
+  CollectiveTiming timing{
+      .first = costs.base.value(), .step_fill = profile.ring_fill, .flight = loads.flight.value()};
+  double windowed = 0;  // the time of all steps if each connection sends one window per round trip
+  Seconds farthest{};
+  for (const ScheduleStep& step : loads.steps) {
+    timing.hops += step.inter > 0 ? hops.inter : hops.intra;
+    const double transfer = chunk * std::max(step.intra / intra, step.inter / inter);
+    timing.transfer += transfer;
+    const Seconds far = step.inter > 0 ? step.latency : Seconds{};
+    const double rate = kRingChannelsPerNic * connection_rate(profile, Protocol::kSimple, far);
+    windowed += std::max(transfer, chunk * step.far_chunks / rate);
+    farthest = std::max(farthest, far);
+  }
+  // The last window waits for no acknowledgment.
+  timing.least = timing.first + windowed - farthest.value();
+  return timing;
+}
 
 constexpr double kLlWireBytes = 2;  // on the wire for each byte of data: 4 of flag after 4 of data
 constexpr double kLlBytesPerChannel = 4096;

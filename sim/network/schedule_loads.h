@@ -4,10 +4,10 @@
 // its place in the receiver's node; there are no channels.
 //
 // Two things are kept. By step, the time that the busiest link needs: the steps follow one another,
-// so their sum is the time of the collective (schedule_timing.h). And over all steps together, the
-// bytes that every link carries: the collective is one coupled transfer in which a link moves its
-// share of them evenly from begin to end. So whoever runs beside it meets it on every link with its
-// average rate, not with the rate of the step that is under way.
+// so their sum is the time of the collective (collective_timing.cpp). And over all steps together,
+// the bytes that every link carries: the collective is one coupled transfer in which a link moves
+// its share of them evenly from begin to end. So whoever runs beside it meets it on every link with
+// its average rate, not with the rate of the step that is under way.
 #pragma once
 
 #include <string>

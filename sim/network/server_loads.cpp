@@ -6,7 +6,6 @@
 
 #include "sim/base/error.h"
 #include "sim/network/collective_flows.h"
-#include "sim/network/part_loads.h"
 
 namespace stepcast {
 namespace {

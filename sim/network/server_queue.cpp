@@ -4,7 +4,7 @@
 
 #include "sim/network/collective_flows.h"
 #include "sim/network/flow_solver.h"
-#include "sim/network/part_loads.h"
+#include "sim/network/server_loads.h"
 
 namespace stepcast {
 namespace {

@@ -10,12 +10,10 @@
 
 #include "sim/base/json_fields.h"
 #include "sim/model/traits.h"
-#include "sim/plan/compression.h"
 #include "sim/plan/expert_plan.h"
 #include "sim/plan/layer_choices.h"
 #include "sim/plan/number_formats.h"
 #include "sim/plan/replica_plan.h"
-#include "sim/plan/servers.h"
 #include "sim/plan/sites.h"
 
 namespace stepcast {

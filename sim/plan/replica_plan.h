@@ -9,9 +9,36 @@
 #include <string_view>
 
 #include "sim/base/enum_set.h"
+#include "sim/base/quantity.h"
 #include "sim/model/submodule.h"
 
 namespace stepcast {
+
+/// Parameter servers: machines that reduce the replicas' gradients [Jiang et al. 2020, BytePS].
+struct ParameterServers {
+  std::int64_t count = 0;  ///< the number of dedicated server machines, which have no GPUs
+  /// The NIC bandwidth of each dedicated server, per direction. The value 0 selects the total NIC
+  /// bandwidth of a GPU node.
+  BytesPerSec nic_bandwidth{};
+  bool on_workers = false;  ///< whether the GPU nodes also act as parameter servers
+  bool hashed = false;      ///< whether shards are assigned to servers by hash instead of evenly
+  bool waits = true;        ///< true for synchronous training, false for asynchronous training
+
+  bool are_used() const { return count > 0 || on_workers; }
+};
+
+/// Settings of gradient compression between data-parallel replicas.
+struct GradientCompression {
+  std::string method;      ///< the name of a method in compressors.cpp, or empty for no compression
+  std::int64_t rank = 4;   ///< for power_sgd: the rank of the low-rank factors
+  double density = 0.001;  ///< for top_k: the fraction of elements that is sent
+  /// Whether the compression error is added to the next step's gradient.
+  bool error_feedback = true;
+  /// First training step with compression; earlier steps, if any, reduce uncompressed gradients.
+  std::int64_t from_step = 0;
+
+  bool is_used() const { return !method.empty(); }
+};
 
 enum class GradReduction : std::uint8_t {
   kReduceScatter,  ///< each rank receives its shard of the sum

@@ -5,6 +5,7 @@
 #pragma once
 
 #include <cstdint>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -15,7 +16,7 @@ struct BetweenSites {
   enum class Pattern : std::uint8_t {
     kAllReduce,  ///< an all-reduce averages over all sites
     kGossip,     ///< each site averages with its neighbors in `graph`
-    kServers,    ///< sites exchange asynchronously via parameter servers (plan/servers.h)
+    kServers,    ///< sites exchange asynchronously via parameter servers (replica_plan.h)
   };
   enum class Exchange : std::uint8_t {
     kWeights,        ///< sites average their weights
@@ -58,5 +59,15 @@ struct BetweenSites {
 std::string to_text(const BetweenSites& rule);
 /// Returns the name of a communication data type in a plan's JSON, such as "bf16".
 std::string_view name_of(BetweenSites::Wire wire);
+
+/// Named presets for published methods of synchronizing sites (groups of replicas), such as DiLoCo.
+/// Each preset provides default values for BetweenSites.
+struct SiteMethod {
+  std::string_view name;
+  BetweenSites rule;
+  std::string_view description;
+};
+
+std::span<const SiteMethod> site_method_table();
 
 }  // namespace stepcast

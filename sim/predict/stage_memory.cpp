@@ -11,7 +11,7 @@
 #include "sim/model/parts.h"
 #include "sim/plan/listed_schedule.h"
 #include "sim/plan/stage_plan.h"
-#include "sim/predict/described/workload_regime.h"
+#include "sim/predict/described/described_facts.h"
 #include "sim/predict/facts.h"
 #include "sim/predict/hardware.h"
 #include "sim/predict/host_memory.h"

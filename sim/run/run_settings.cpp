@@ -6,7 +6,6 @@
 #include "sim/base/named_table.h"
 #include "sim/base/quantity_text.h"
 #include "sim/base/text/human_text.h"
-#include "sim/run/kept_data.h"
 
 namespace stepcast {
 namespace {
@@ -34,9 +33,16 @@ void read_failures(Fields& fields, RunSettings& run) {
   run.failures_per_node_day = preset.per_node_day;
 }
 
-}  // namespace
+/// Reads the storage and egress fields of a scenario's "run" object.
+KeptData read_kept_data(Fields& run) {
+  KeptData kept;
+  kept.checkpoints = run.integer("checkpoints_kept", {.min = 0, .max = 1'000'000}, 3);
+  kept.data = run.quantity<Bytes>("stored_data", Bytes(0), true);
+  if (run.has("egress")) kept.egress = run.quantity<Bytes>("egress", true);
+  return kept;
+}
 
-std::span<const FailurePreset> failure_presets() { return kPresets; }
+}  // namespace
 
 std::string run_length_text(const RunSettings& run, const std::string& unit) {
   if (!run.counts_epochs()) return count_text(run.tokens) + " " + unit;

@@ -3,14 +3,21 @@
 
 #include <cstdint>
 #include <optional>
-#include <span>
 #include <string>
 #include <string_view>
 
 #include "sim/base/json_fields.h"
-#include "sim/run/kept_data.h"
 
 namespace stepcast {
+
+/// The data that a training run stores and transfers out of the data center. These fields of a
+/// scenario's "run" object affect the cost only if the provider's offer has storage or egress
+/// prices.
+struct KeptData {
+  std::int64_t checkpoints = 3;   ///< number of checkpoints retained
+  Bytes data;                     ///< training data, stored for the whole run
+  std::optional<Bytes> egress{};  ///< transferred out at the end; default: one checkpoint
+};
 
 /// A published hardware failure rate that a scenario can select by name.
 struct FailurePreset {
@@ -18,7 +25,6 @@ struct FailurePreset {
   double per_node_day = 0;  ///< failures that stop the job, per node of 8 GPUs
   std::string_view description;
 };
-std::span<const FailurePreset> failure_presets();
 
 struct RunSettings {
   double tokens = 0;   ///< tokens to train on; 0: estimate a single step only

@@ -18,7 +18,7 @@ fuzzed_library(base FILES base/*.cpp LIBRARIES nlohmann_json::nlohmann_json ZLIB
 fuzzed_library(calibration FILES apps/fit/calibration/log_lines.cpp apps/fit/calibration/nccl_tests*.cpp network/bench/bench_ops.cpp
                LIBRARIES fuzzed_base)
 fuzzed_library(topologies FILES topology/*.cpp apps/interop/topologies/bounded_xml.cpp apps/interop/topologies/n*.cpp
-                                apps/interop/topologies/pcie_slots.cpp apps/interop/topologies/topology_text.cpp
+                                apps/interop/topologies/topology_text.cpp
                LIBRARIES fuzzed_base PkgConfig::PUGIXML)
 fuzzed_library(kineto FILES apps/interop/kineto/*.cpp compute/*.cpp apps/judge/diagnosis/message_matching.cpp apps/judge/diagnosis/traced_run.cpp
                             apps/judge/diagnosis/what_if.cpp

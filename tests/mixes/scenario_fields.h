@@ -14,7 +14,7 @@
 #include "sim/base/json_writer.h"
 #include "sim/base/quantity_text.h"
 #include "sim/plan/schedules/schedules.h"
-#include "sim/plan/site_methods.h"
+#include "sim/plan/sites.h"
 
 namespace stepcast::mix_test {
 

@@ -7,7 +7,6 @@
 #include "sim/plan/plan.h"
 #include "sim/plan/rank_grid.h"
 #include "sim/plan/rules/site_rules.h"
-#include "sim/plan/site_methods.h"
 
 namespace stepcast {
 namespace {

@@ -7,7 +7,7 @@
 
 #include "sim/apps/interop/exporters/model_constants.h"
 #include "sim/apps/interop/importers/run_import.h"
-#include "sim/apps/interop/importers/versions/unused_versions.h"
+#include "sim/apps/interop/importers/versions/package_versions.h"
 #include "sim/apps/interop/shell/launcher.h"
 #include "sim/apps/rl/verl/verl_import.h"
 #include "sim/base/file_io.h"

@@ -11,7 +11,7 @@
 #include "sim/plan/compressors.h"
 #include "sim/plan/gossip_graphs.h"
 #include "sim/plan/schedules/schedules.h"
-#include "sim/plan/site_methods.h"
+#include "sim/plan/sites.h"
 #include "sim/report/parts_report.h"
 #include "sim/scenario/catalog.h"
 #include "sim/scenario/resolve.h"

@@ -3,7 +3,7 @@
 //
 //   1. Update the momentum of the batch's matrices, or of this rank's shards of them.
 //   2. If optimizer state is sharded, an all-to-all assembles each matrix on its owner.
-//   3. Each owner orthogonalizes its matrix (newton_schulz.h), which gives the direction.
+//   3. Each owner orthogonalizes its matrix (NewtonSchulz), which gives the direction.
 //   4. An all-to-all returns the shards or, without sharding, an all-gather shares the results.
 //   5. weights -= learning_rate * 0.2 * sqrt(max(rows, columns)) * direction
 //
@@ -15,17 +15,120 @@
 // sent together, and orthogonalized one by one.
 #include <algorithm>
 #include <cmath>
+#include <cstdint>
 #include <map>
 #include <string>
 #include <string_view>
 #include <tuple>
 #include <utility>
 
-#include "sim/lowering/optimizer/newton_schulz.h"
 #include "sim/lowering/optimizer/updates.h"
+#include "sim/lowering/stage_writer.h"
 
 namespace stepcast {
 namespace {
+
+// The Newton-Schulz iteration: GEMMs that approximately orthogonalize a matrix [Jordan et al. 2024,
+// Muon].
+
+constexpr int kNewtonSchulzSteps = 5;
+
+/// Emits the kernels of Muon's Newton-Schulz orthogonalization, with a workspace that all matrices
+/// of a stage reuse.
+class NewtonSchulz {
+ public:
+  /// Allocates the workspace for matrices with at most `elements` elements and a shorter side of at
+  /// most `side`.
+  NewtonSchulz(StageWriter& writer, Dtype products, Dtype stored, std::int64_t elements,
+               std::int64_t side);
+
+  /// Returns a view of the dense (rows, columns) matrix to orthogonalize. Fill it before run(), and
+  /// read the result from it afterwards.
+  View matrix(std::int64_t rows, std::int64_t columns) const;
+  /// Emits the kernels that orthogonalize the workspace matrix x. They normalize x and then apply
+  /// this update five times, where x' is the transpose:
+  ///
+  ///   x = 3.4445 x - 4.7750 (x x') x + 2.0315 (x x')^2 x
+  void run(std::int64_t rows, std::int64_t columns);
+  void free();
+
+ private:
+  void product(KernelKind kind, KernelDims dims, std::vector<Operand> operands);
+  void blend(double a, const View& x, double b, const View& y, const View& z);
+
+  StageWriter& writer_;
+  Dtype products_, stored_;
+  BufferId x_ = kNone, product_ = kNone, gram_ = kNone, square_ = kNone;
+};
+
+NewtonSchulz::NewtonSchulz(StageWriter& writer, Dtype products, Dtype stored, std::int64_t elements,
+                           std::int64_t side)
+    : writer_(writer), products_(products), stored_(stored) {
+  const auto take = [&](const char* name, std::int64_t count) {
+    return writer.temporary(name, count, stored, BufferCategory::kWorkspace);
+  };
+  x_ = take("muon.matrix", elements);
+  product_ = take("muon.product", elements);
+  gram_ = take("muon.gram", side * side);
+  square_ = take("muon.gram_squared", side * side);
+}
+
+View NewtonSchulz::matrix(std::int64_t rows, std::int64_t columns) const {
+  return {.buffer = x_, .layout = Layout::dense(rows, columns)};
+}
+
+void NewtonSchulz::product(KernelKind kind, KernelDims dims, std::vector<Operand> operands) {
+  writer_.compute({.kernel = {.kind = kind, .dtype = products_, .dims = dims},
+                   .operands = std::move(operands)});
+}
+
+void NewtonSchulz::blend(double a, const View& x, double b, const View& y, const View& z) {
+  const auto flat = [](View view) {
+    view.layout = Layout::dense(1, view.layout.elements());
+    return view;
+  };
+  writer_.blend(stored_, a, flat(x), b, flat(y), flat(z));
+}
+
+/// Emits the Newton-Schulz iterations that orthogonalize a matrix x. Each iteration is three GEMMs
+/// and two elementwise kernels (x' is the transpose):
+///
+///   G = x x',  P = -4.7750 G + 2.0315 G^2,  x = 3.4445 x + P x
+///
+/// The coefficients and the number of iterations are Muon's [Jordan et al. 2024]. A tall matrix
+/// uses the smaller Gram matrix G = x' x, and multiplies by P from the right.
+void NewtonSchulz::run(std::int64_t rows, std::int64_t columns) {
+  using enum KernelKind;
+  const bool tall = rows > columns;
+  const std::int64_t side = std::min(rows, columns);
+  const View x = matrix(rows, columns),
+             product_view{.buffer = product_, .layout = Layout::dense(rows, columns)},
+             gram{.buffer = gram_, .layout = Layout::dense(side, side)},
+             square{.buffer = square_, .layout = Layout::dense(side, side)};
+  const auto read = [](const View& view) { return Operand{.view = view, .access = Access::kRead}; };
+  const auto written = [](const View& view) {
+    return Operand{.view = view, .access = Access::kWrite};
+  };
+  writer_.compute({.kernel = {.kind = kNormalize, .dtype = stored_, .dims = {rows * columns}},
+                   .operands = {read(x), written(x)}});
+  for (int step = 0; step < kNewtonSchulzSteps; ++step) {
+    if (tall)
+      product(kGemmWgrad, {side, side, rows}, {read(x), read(x), written(gram), {}});
+    else
+      product(kGemmForward, {side, side, columns}, {read(x), read(x), {}, written(gram), {}});
+    product(kGemmForward, {side, side, side}, {read(gram), read(gram), {}, written(square), {}});
+    blend(-4.7750, gram, 2.0315, square, gram);
+    if (tall)
+      product(kGemmDgrad, {rows, columns, side}, {read(x), read(gram), written(product_view)});
+    else
+      product(kGemmDgrad, {rows, columns, side}, {read(gram), read(x), written(product_view)});
+    blend(3.4445, x, 1, product_view, x);
+  }
+}
+
+void NewtonSchulz::free() {
+  for (const BufferId buffer : {x_, product_, gram_, square_}) writer_.free(buffer);
+}
 
 class Muon {
  public:

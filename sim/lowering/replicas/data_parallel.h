@@ -7,7 +7,7 @@
 
 #include "sim/lowering/groups.h"
 #include "sim/lowering/optimizer/optimizer_step.h"
-#include "sim/lowering/replicas/shard_groups.h"
+#include "sim/lowering/replicas/sharded_weights.h"
 #include "sim/lowering/replicas/weight_pieces.h"
 #include "sim/lowering/stage_buffers.h"
 #include "sim/lowering/stage_writer.h"

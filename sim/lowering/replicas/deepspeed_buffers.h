@@ -6,10 +6,22 @@
 
 #include <vector>
 
-#include "sim/lowering/replicas/deepspeed_gathers.h"
 #include "sim/lowering/stage_buffers.h"
 
 namespace stepcast {
+
+// Replays how DeepSpeed's ZeRO-3 gathers, prefetches and releases single tensors in one microbatch
+// (PartitionedParameterCoordinator in deepspeed/runtime/zero). The program gathers whole modules;
+// the replay tells how many bytes they send and hold.
+
+/// The gathered weights during one pass of a layer, the embedding or the head.
+struct DeepspeedGathers {
+  std::int64_t first_bytes = 0;  ///< held when the pass begins, or for the head, during the loss
+  std::int64_t most_bytes = 0;
+  /// The bytes gathered for the pass, relative to the module's weights. Reuse makes it less than 1,
+  /// and recomputation can make it more.
+  double sent_share = 0;
+};
 
 /// Returns DeepSpeed's `reduce_bucket_size`.
 std::int64_t deepspeed_bucket_elements(const Step& step);

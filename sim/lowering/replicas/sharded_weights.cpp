@@ -78,6 +78,17 @@ std::int64_t elements_outside_bucket(const Step& step, std::span<const GraphInst
 
 }  // namespace
 
+EventId reduce_across_groups(StageWriter& writer, const Step& step, const GroupChannels& groups,
+                             const std::vector<View>& parts, std::int64_t elements, Dtype dtype,
+                             EventId reduced) {
+  if (step.sharers() == step.copies()) return reduced;
+  const GroupChannel& shards = groups.find("shards");
+  CollectiveOp op = shards.all_reduce(parts, elements, dtype);
+  op.after = reduced;
+  writer.collective(std::move(op), shards.reduced);
+  return shards.reduced;
+}
+
 ShardedWeights::ShardedWeights(StageWriter& writer, const Step& step, const StageBuffers& buffers,
                                const GroupChannels& groups, StateOffload& host)
     : writer_(writer), step_(step), groups_(groups), host_(host) {

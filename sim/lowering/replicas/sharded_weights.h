@@ -9,13 +9,24 @@
 #include <string>
 #include <vector>
 
+#include "sim/lowering/groups.h"
 #include "sim/lowering/pipeline/chunk_steps.h"
-#include "sim/lowering/replicas/shard_groups.h"
 #include "sim/lowering/stage_buffers.h"
 #include "sim/lowering/stage_writer.h"
+#include "sim/lowering/step.h"
 #include "sim/lowering/transforms/state_offload.h"
 
 namespace stepcast {
+
+// Hybrid sharding (HSDP): each rank holds the same shard as one rank of every other shard group.
+// Gradients that were reduced within the groups are all-reduced across them.
+
+/// All-reduces this rank's gradient shards across HSDP shard groups, after `reduced` signals the
+/// end of the reduction within its group. Returns the event that signals the result, or `reduced`
+/// if there is only one group.
+EventId reduce_across_groups(StageWriter& writer, const Step& step, const GroupChannels& groups,
+                             const std::vector<View>& parts, std::int64_t elements, Dtype dtype,
+                             EventId reduced);
 
 class ShardedWeights {
  public:

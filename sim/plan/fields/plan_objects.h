@@ -5,7 +5,7 @@
 #include "sim/plan/compressors.h"
 #include "sim/plan/fields/fields.h"
 #include "sim/plan/gossip_graphs.h"
-#include "sim/plan/site_methods.h"
+#include "sim/plan/sites.h"
 
 namespace stepcast {
 

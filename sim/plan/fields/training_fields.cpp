@@ -3,10 +3,10 @@
 
 #include "sim/base/quantity_text.h"
 #include "sim/model/optimizers.h"
+#include "sim/model/vision_tower.h"
 #include "sim/plan/expert_load.h"
 #include "sim/plan/fields/adapter_fields.h"
 #include "sim/plan/fields/fields.h"
-#include "sim/plan/fields/image_fields.h"
 #include "sim/plan/fields/length_fields.h"
 #include "sim/plan/fields/objective_fields.h"
 #include "sim/plan/teacher.h"
@@ -14,6 +14,28 @@
 
 namespace stepcast {
 namespace {
+
+// The field of "training" that describes the images of a vision-language model.
+
+constexpr FieldRow<Training> kImageFields[] = {
+    field<&Training::images, &Images::count>("count", "Images per sample; 0 leaves the tower out")
+        .range(0, kMaxImages)
+        .required(),
+    field<&Training::images, &Images::pixels>("pixels", "Pixels of each image")
+        .range(1, kMaxPixels)
+        .by_default("the model's"),
+    field<&Training::images, &Images::freeze_tower>(
+        "freeze_tower", "The vision encoder is neither trained nor adapted"),
+    field<&Training::images, &Images::freeze_projector>(
+        "freeze_projector", "The projector is neither trained nor adapted"),
+};
+
+constexpr FieldRow<Training> kImagesField =
+    object_field<Training>("images",
+                           "The [images](fine-tuning.md#vision-language-models) of a sample, whose "
+                           "tokens count toward `seq_len`: "
+                           "`{\"count\": 1, \"pixels\": 1000000}`",
+                           kImageFields);
 
 constexpr std::string_view kFp8Recipes[] = {"delayed", "current", "blockwise"};
 constexpr std::string_view kStateDtypes[] = {"fp32", "bf16"};

@@ -2,6 +2,7 @@
 // described by a model and a plan, as opposed to captured from a training script.
 #pragma once
 
+#include "sim/evidence/observation.h"
 #include "sim/scenario/scenario.h"
 #include "sim/workload/step_facts.h"
 
@@ -13,5 +14,10 @@ WorkloadFacts described_workload(const Scenario& scenario);
 /// Returns the batch size, parameter count, FLOPs and other facts of a training step, including
 /// those that depend on the parallelism plan. The scenario's plan must be feasible.
 StepFacts described_step(const Scenario& scenario);
+
+/// Returns the properties of a run that its prediction error depends on, such as model size and
+/// parallel degrees, for `scenario` trained with `plan`. Fields that require a simulation are left
+/// unset.
+Regime workload_regime(const Scenario& scenario, const Plan& plan);
 
 }  // namespace stepcast

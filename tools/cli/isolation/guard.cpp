@@ -18,7 +18,7 @@
 #include "sim/base/file_pieces.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
-#include "tools/cli/isolation/descendants.h"
+#include "tools/cli/isolation/process_tree.h"
 #include "tools/preload/kernel.h"
 
 namespace stepcast::cli {

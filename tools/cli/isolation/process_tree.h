@@ -15,6 +15,17 @@
 
 namespace stepcast::cli {
 
+// Lists the processes of an isolated command, which are the descendants of its supervisor.
+
+struct Process {
+  pid_t id = 0, group = 0, session = 0;
+  std::string name = {};
+  double cpu_seconds = 0;  ///< includes the children that the process has waited for
+};
+
+/// Returns the descendants of the calling process, parents first.
+std::vector<Process> descendants();
+
 /// Runs a command under a supervisor process that adopts the command's orphaned processes. The
 /// supervisor kills all of the command's processes when stop() is called or the process that owns
 /// this object dies.

@@ -6,7 +6,7 @@
 #include <string_view>
 #include <vector>
 
-#include "sim/capture/source_location.h"
+#include "sim/capture/edit_sites.h"
 
 namespace stepcast {
 

@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "sim/apps/choose/offers/compare_offers.h"
-#include "sim/apps/choose/search/bounds/shared_passes.h"
+#include "sim/apps/choose/search/bounds/pass_table.h"
 #include "sim/apps/choose/search/search.h"
 #include "sim/program/job.h"
 

@@ -5,17 +5,67 @@
 #include <cstdlib>
 #include <map>
 #include <set>
+#include <span>
+#include <utility>
 
 #include "sim/apps/html/drawing/layout.h"
-#include "sim/apps/html/drawing/link_marks.h"
 #include "sim/base/embedded_file.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
+#include "sim/topology/fabric.h"
 #include "sim/topology/faults.h"
 
 namespace stepcast {
 namespace {
+
+// Computes the load and fault status with which a drawing of the network marks each link.
+
+struct LinkMark {
+  bool is_faulty = false;  ///< Faults have reduced the link's capacity.
+  /// The peak bandwidth demand divided by the capacity, in the link's busier direction.
+  double peak = 0;
+  auto operator<=>(const LinkMark&) const = default;
+};
+
+struct LinkMarks {
+  std::map<std::pair<Vertex, Vertex>, LinkMark>
+      between;  ///< keyed by the link's two endpoints, in ascending order
+  /// A NIC whose node the drawing should include, so that the worst NIC link or leaf uplink is
+  /// visible. A faulty link counts as worst; otherwise the link with the highest load does.
+  Vertex featured;
+};
+
+/// Returns the peak load and the fault status of each inter-node link, for display in a drawing of
+/// the network. `fabric` must have been built from `topology`.
+LinkMarks mark_links(const Topology& topology, const Fabric& fabric,
+                     std::span<const double> peak_of_link) {
+  const auto is_between_nodes = [](const Wire& wire) {
+    return wire.link != Wire::kNoLink && std::min(wire.from.kind, wire.to.kind) >= VertexKind::kNic;
+  };
+  std::map<std::pair<Vertex, Vertex>, BytesPerSec> built;
+  const Fabric healthy(without_faults(topology), fabric.num_gpus());
+  for (const Wire& wire : healthy.wires())
+    if (is_between_nodes(wire)) built[{wire.from, wire.to}] = healthy.links()[wire.link].capacity;
+  LinkMarks marks;
+  std::map<Vertex, Vertex> nic_below;
+  for (const Wire& wire : fabric.wires()) {
+    if (!is_between_nodes(wire)) continue;
+    LinkMark& mark = marks.between[std::minmax(wire.from, wire.to)];
+    mark.peak = std::max(mark.peak, peak_of_link[wire.link]);
+    mark.is_faulty = fabric.links()[wire.link].capacity < built.at({wire.from, wire.to});
+    if (wire.from.kind != VertexKind::kNic) continue;
+    nic_below.try_emplace(wire.from, wire.from);
+    nic_below.try_emplace(wire.to, wire.from);
+  }
+  LinkMark worst;
+  for (const auto& [ends, mark] : marks.between)
+    if (const auto nic = nic_below.find(ends.first); nic != nic_below.end() && mark > worst) {
+      worst = mark;
+      marks.featured = nic->second;
+    }
+  return marks;
+}
 
 // These lengths are in pixels.
 constexpr int kLegendStep = 22;

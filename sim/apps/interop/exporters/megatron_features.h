@@ -1,9 +1,11 @@
-// Writes Megatron-LM's flags for MoE, latent attention and memory savings.
+// Writes Megatron-LM's flags for MoE, latent attention and memory savings, and the flags and layer
+// specs for non-standard layers, as in hybrid models, Gemma and Llama 4.
 #pragma once
 
 #include <string>
 #include <vector>
 
+#include "sim/apps/interop/exporters/job_script.h"
 #include "sim/scenario/scenario.h"
 
 namespace stepcast {
@@ -15,5 +17,14 @@ std::vector<std::string> megatron_expert_flags(const Scenario& scenario);
 /// Returns Megatron-LM's memory-saving flags (precision-aware optimizer, fused loss, CPU offload)
 /// for the scenario. It is the inverse of read_megatron_memory().
 std::vector<std::string> megatron_memory_flags(const Scenario& scenario);
+
+/// Returns the Megatron-LM flags for per-layer patterns (MoE, sliding window, RoPE), Mamba and
+/// Gated DeltaNet layers, gated attention and latent MoE. For a model with Mamba layers, these
+/// flags also define the pipeline stages.
+std::vector<std::string> megatron_layer_flags(const Scenario& scenario);
+
+/// Adds a custom Python layer spec (--spec) to `job` if the model uses post-norms or logit
+/// softcapping, for which Megatron-LM has no flags.
+void add_megatron_layer_spec(const Model& model, TrainingJob& job);
 
 }  // namespace stepcast

@@ -4,7 +4,6 @@
 #include "sim/apps/interop/exporters/python_parts.h"
 #include "sim/apps/interop/exporters/read_back.h"
 #include "sim/apps/interop/exporters/real_run.h"
-#include "sim/apps/interop/exporters/torchtitan_constants.h"
 #include "sim/apps/interop/exporters/torchtitan_flavor.h"
 #include "sim/apps/interop/exporters/torchtitan_settings.h"
 #include "sim/base/plain_text.h"

@@ -1,16 +1,83 @@
 #include "sim/apps/interop/importers/framework_run.h"
 
 #include <algorithm>
+#include <map>
+#include <set>
+#include <string>
 #include <utility>
+#include <vector>
 
-#include "sim/apps/interop/importers/versions/scenario_changes.h"
 #include "sim/base/copy_json.h"
+#include "sim/base/json_document.h"
 #include "sim/base/json_writer.h"
+#include "sim/base/messages/problem_codes.h"
+#include "sim/base/plain_text.h"
 #include "sim/plan/fields/fields.h"
 #include "sim/scenario/measured_json.h"
+#include "sim/scenario/setting_names.h"
 
 namespace stepcast {
 namespace {
+
+// Expresses the difference between two scenarios as values of --set.
+
+using ValuesByPath = std::map<std::string, std::string>;
+
+void add_values(const JsonValue& value, const std::string& path, ValuesByPath& values) {
+  if (value.is_object()) {
+    for (const std::string& key : value.keys())
+      add_values(*value.member(key), path.empty() ? key : path + "." + key, values);
+    return;
+  }
+  JsonWriter json;
+  copy_json(json, value);
+  std::string text = value.as_string().value_or(json.text());
+  std::erase(text, '\n');
+  // A stack without switches is written as its name alone.
+  values[path == "stack" ? "stack.like" : path] = std::move(text);
+}
+
+/// Returns the overrides, such as "training.loss=plain", that turn the scenario `from` into `to`.
+std::vector<std::string> changes_between(const JsonValue& from, const JsonValue& to) {
+  ValuesByPath before, after;
+  add_values(from, "", before);
+  add_values(to, "", after);
+  std::vector<std::string> changes;
+  for (const auto& [path, text] : before)
+    if (!after.contains(path)) changes.push_back(path + "=null");
+  for (const auto& [path, text] : after)
+    if (const auto old = before.find(path); old == before.end() || old->second != text)
+      changes.push_back(path + "=" + text);
+  return changes;
+}
+
+std::string without_dashes(const std::string& name) {
+  return name.substr(std::min(name.find_first_not_of('-'), name.size()));
+}
+
+std::string comparable_name(const std::string& name) {
+  std::string bare = without_dashes(name);
+  std::ranges::replace(bare, '_', '-');
+  return bare;
+}
+
+/// Returns a single Problem that lists all of `settings`, which must come from one file. Separate
+/// problems could be cut off, because an Error prints only its first few.
+Problem unknown_settings_problem(const std::vector<UnknownSetting>& settings) {
+  std::string listed, option;
+  for (const UnknownSetting& setting : settings) {
+    listed += (listed.empty() ? "" : ", ") + setting.name;
+    if (setting.line > 0) listed += " (line " + std::to_string(setting.line) + ")";
+    option += (option.empty() ? "" : ",") + without_dashes(setting.name);
+  }
+  const bool one = settings.size() == 1;
+  return {.file = settings.front().file,
+          .message = std::string(one ? "unknown setting" : "unknown settings") +
+                     " that may change the run: " + listed + "; to import the run without " +
+                     (one ? "it" : "them") + ", add --accept " + option,
+          .unsupported = true,
+          .related = {"--accept"}};
+}
 
 void write_stack_of(JsonWriter& json, const FrameworkRun& run) {
   const bool has_traits = !run.traits.empty() || !run.integer_traits.empty();
@@ -84,6 +151,91 @@ void write_other_releases(JsonWriter& json, FrameworkRun run, const FrameworkOpt
 }
 
 }  // namespace
+
+void add_unknown_settings(FlagList& settings, const std::function<bool(const Flag&)>& is_harmless,
+                          std::vector<UnknownSetting>& unknown) {
+  for (const std::string& name : settings.never_asked())
+    if (const Flag& flag = *settings.find(name); !is_harmless(flag))
+      unknown.push_back({.name = flag.written_as.empty() ? name : flag.written_as,
+                         .file = settings.file(),
+                         .line = flag.line});
+}
+
+void require_accepted(std::span<const UnknownSetting> unknown,
+                      std::span<const std::string> accepted) {
+  std::set<std::string> names;
+  for (const std::string& name : accepted) names.insert(comparable_name(name));
+  if (names.contains("all")) return;
+  std::map<std::string, std::vector<UnknownSetting>> by_file;
+  for (const UnknownSetting& setting : unknown)
+    if (!names.contains(comparable_name(setting.name))) by_file[setting.file].push_back(setting);
+  if (by_file.empty()) return;
+  std::vector<Problem> problems;
+  problems.reserve(by_file.size());
+  for (const auto& [file, settings] : by_file)
+    problems.push_back(unknown_settings_problem(settings));
+  throw Error(ErrorKind::kUnsupported, std::move(problems));
+}
+
+std::vector<UnknownSetting> take_settings_beside_step(std::vector<UnknownSetting>& unknown) {
+  const auto rest =
+      std::stable_partition(unknown.begin(), unknown.end(), [](const UnknownSetting& setting) {
+        return effect_by_name(setting.name) == NamedEffect::kOnStep;
+      });
+  std::vector<UnknownSetting> beside(rest, unknown.end());
+  unknown.erase(rest, unknown.end());
+  return beside;
+}
+
+Error with_unknown_causes(const Error& error, std::span<const UnknownSetting> unknown) {
+  std::vector<Problem> problems = error.problems();
+  if (!unknown.empty())
+    problems.push_back({.file = unknown.front().file,
+                        .message = "the run may be valid only with " + listed_names(unknown) +
+                                   ", which stepcast does not know and cannot apply"});
+  return {error.kind(), std::move(problems)};
+}
+
+std::string listed_names(std::span<const UnknownSetting> unknown) {
+  std::string names;
+  for (const UnknownSetting& setting : unknown) names += (names.empty() ? "" : ", ") + setting.name;
+  return names;
+}
+
+FieldSource source_of_field(FlagList& settings, const FieldSettings& row) {
+  const std::vector<std::string> names = split_at(row.settings, " ");
+  for (const std::string& name : names)
+    if (const Flag* const flag = settings.find(name))
+      return {.field = std::string(row.field),
+              .setting = flag->written_as.empty() ? name : flag->written_as,
+              .line = flag->line};
+  return {.field = std::string(row.field), .setting = names.front() + " (not set)"};
+}
+
+Error in_terms_of_settings(const Error& error, const std::string& scenario, const std::string& file,
+                           const std::vector<FieldSource>& sources) {
+  std::vector<Problem> problems = error.problems();
+  for (Problem& problem : problems) {
+    if (problem.file != scenario || problem.path == "topology") continue;
+    problem.file = file;
+    problem.line = problem.column = 0;
+    // The original message suggests setting plan.stage_balance, which the user cannot do when
+    // importing a config. Suggest a different fix.
+    if (problem.code == problem_code::kUnevenStages) {
+      problem.message = field_value(problem.fields, "rule") +
+                        "; change the number of stages or layers, in the file or with --set";
+      problem.related = {"--set"};
+    }
+    const auto source = std::ranges::find(sources, problem.path.substr(0, problem.path.find('[')),
+                                          &FieldSource::field);
+    if (source == sources.end()) continue;
+    // Show the framework's setting and the scenario field that it maps to, as "setting: field",
+    // because the message text still refers to the scenario field and its value.
+    problem.path = source->setting + ": " + problem.path.substr(problem.path.rfind('.') + 1);
+    problem.line = source->line;
+  }
+  return {error.kind(), std::move(problems)};
+}
 
 void choose_attention_for_precision(FrameworkRun& run) {
   // FP32 runs default to unfused attention, except with context parallelism, which requires the

@@ -2,15 +2,16 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
+#include <span>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
-#include "sim/apps/interop/importers/field_sources.h"
 #include "sim/apps/interop/importers/logs/logged_model.h"
-#include "sim/apps/interop/importers/logs/logged_work.h"
-#include "sim/apps/interop/importers/unknown_settings.h"
 #include "sim/apps/interop/importers/versions/package_versions.h"
+#include "sim/apps/interop/settings/flag_list.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/messages/note.h"
 #include "sim/model/model.h"
@@ -18,6 +19,75 @@
 #include "sim/scenario/scenario.h"
 
 namespace stepcast {
+
+/// The Trainer's logged counts, averaged per step and summed over all GPUs. A field is 0 if it was
+/// not logged.
+struct LoggedWork {
+  double flops = 0;  ///< from total_flos: 6 x padded tokens x non-embedding parameters
+  double padded_tokens = 0, real_tokens = 0;
+  double samples = 0;  ///< approximate, since it is derived from the logged throughput
+  /// Whether `flops` may count only half of the 4-bit weights. Transformers before 4.34 counts a
+  /// byte with two such weights as one parameter.
+  bool may_halve_4_bit_weights = false;
+};
+
+// Handles settings in an imported file that the importer does not recognize. They may change the
+// run, so they stop the import unless the user allows them with --accept.
+
+struct UnknownSetting {
+  std::string name = {};  ///< the setting's name, as spelled in the file
+  std::string file = {};
+  int line = 0;  ///< 0: not known
+};
+
+/// Appends to `unknown` each setting that the importer never looked up and for which `is_harmless`
+/// returns false. Call it after all settings have been read.
+void add_unknown_settings(FlagList& settings, const std::function<bool(const Flag&)>& is_harmless,
+                          std::vector<UnknownSetting>& unknown);
+
+/// Throws Error(kUnsupported) if `unknown` has settings that are not in `accepted`, the names given
+/// with --accept. The error lists all such settings. Names are compared without leading dashes and
+/// with `_` equal to `-`. The name "all" accepts every setting.
+void require_accepted(std::span<const UnknownSetting> unknown,
+                      std::span<const std::string> accepted);
+
+/// Removes from `unknown`, and returns, the settings whose names suggest no effect on a training
+/// step. This is meant for logs: a log prints every setting of its framework release, so most
+/// unknown settings in it are just new options at their defaults.
+std::vector<UnknownSetting> take_settings_beside_step(std::vector<UnknownSetting>& unknown);
+
+/// Returns the names, separated by commas.
+std::string listed_names(std::span<const UnknownSetting> unknown);
+
+/// Returns `error` with a line that names the `unknown` settings, if any, as a possible cause.
+Error with_unknown_causes(const Error& error, std::span<const UnknownSetting> unknown);
+
+// Restates errors about an imported scenario as errors about the file that the user wrote.
+
+/// Identifies the setting in the user's config file from which a scenario field was imported.
+struct FieldSource {
+  std::string field = {};    ///< the scenario field, such as "plan.tp"
+  std::string setting = {};  ///< the setting's name as written in the user's file
+  /// The setting's line number, or 0 if the setting is absent or its line is unknown.
+  int line = 0;
+};
+
+/// Maps a scenario field to the framework settings that it can be imported from.
+struct FieldSettings {
+  std::string_view field;
+  /// Space-separated setting names. The field comes from the first name that is present in the
+  /// file.
+  std::string_view settings;
+};
+
+/// Returns the name and line of the setting in `settings` from which `row.field` was imported.
+FieldSource source_of_field(FlagList& settings, const FieldSettings& row);
+
+/// Returns `error` restated for the user's input. Problems located in the generated file
+/// `scenario`, which the user has not seen, are changed to name the imported `file` and the
+/// corresponding settings.
+Error in_terms_of_settings(const Error& error, const std::string& scenario, const std::string& file,
+                           const std::vector<FieldSource>& sources);
 
 struct FrameworkRun {
   Model model;

@@ -6,7 +6,6 @@
 #include "sim/apps/interop/importers/fine_tuning/rl_methods.h"
 #include "sim/apps/interop/importers/foreign_programs.h"
 #include "sim/apps/interop/importers/recognise.h"
-#include "sim/apps/interop/importers/trainer_runs/model_card.h"
 #include "sim/apps/interop/importers/trainer_runs/output_folder.h"
 #include "sim/apps/interop/importers/trainer_runs/swift_folder.h"
 #include "sim/apps/interop/importers/trainer_runs/training_command.h"

@@ -11,7 +11,6 @@
 #include "sim/apps/interop/topologies/import_notes.h"
 #include "sim/apps/interop/topologies/nccl_nets.h"
 #include "sim/apps/interop/topologies/node_sketch.h"
-#include "sim/apps/interop/topologies/pcie_slots.h"
 #include "sim/base/text_encoding.h"
 
 namespace stepcast {

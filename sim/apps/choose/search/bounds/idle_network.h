@@ -6,6 +6,7 @@
 // are given a time of 0.
 #pragma once
 
+#include <cstdint>
 #include <map>
 #include <memory>
 #include <utility>
@@ -19,6 +20,29 @@
 #include "sim/scenario/scenario.h"
 
 namespace stepcast {
+
+// Computes and caches the sizes of the messages between pipeline stages. The sizes are read from
+// the program generated for a small two-stage pipeline, which avoids duplicating the program
+// generator's rules here.
+
+struct BoundaryMessages {
+  Bytes activation, gradient;
+  bool awaited = false;  ///< whether later kernels wait for a send to complete
+};
+
+class BoundaryTable {
+ public:
+  /// Creates an empty cache of pipeline message sizes. Keeps a reference to `scenario`.
+  explicit BoundaryTable(const Scenario& scenario) : scenario_(scenario) {}
+
+  /// Returns the sizes of the activation and gradient messages between the plan's pipeline stages.
+  /// The reference is valid for the lifetime of this table.
+  const BoundaryMessages& of(const Plan& plan);
+
+ private:
+  const Scenario& scenario_;
+  std::map<PlanKey, BoundaryMessages> entries_;
+};
 
 class IdleNetwork {
  public:

@@ -6,6 +6,7 @@
 #include <optional>
 
 #include "sim/apps/choose/search/bounds/idle_costs.h"
+#include "sim/apps/choose/search/economies.h"
 #include "sim/apps/choose/search/training_changes.h"
 #include "sim/lowering/lower.h"
 #include "sim/model/parts.h"
@@ -467,6 +468,19 @@ const ModelPasses& PassTable::of(const Plan& plan) {
     known = shared.emplace(std::move(key), small_passes(small, plan)).first;
   }
   return at->second = timed(known->second);
+}
+
+UntimedPasses& SharedPasses::of(const Scenario& scenario, bool is_shorter) {
+  if (!first_) first_ = scenario;
+  // Copy the plan so that settings_between() ignores it. Scenarios that differ only in their plans
+  // can share a cache, because its entries are keyed by plan.
+  first_->plan = scenario.plan;
+  std::vector<std::string> settings = settings_between(*first_, scenario);
+  // The GPU decides on the transposed copies of FP8 tensors, so no setting describes them.
+  const Training& training = scenario.training;
+  if (size_of(training.precision) == 1 && training.formats.transposed_copies)
+    settings.emplace_back("transposed_copies");
+  return passes_[{std::move(settings), is_shorter}];
 }
 
 }  // namespace stepcast

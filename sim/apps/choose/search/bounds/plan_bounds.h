@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "sim/apps/choose/search/bounds/memory_bounds.h"
-#include "sim/apps/choose/search/bounds/shared_passes.h"
+#include "sim/apps/choose/search/bounds/pass_table.h"
 #include "sim/apps/choose/search/bounds/time_bounds.h"
 #include "sim/predict/stage_memory.h"
 #include "sim/scenario/scenario.h"

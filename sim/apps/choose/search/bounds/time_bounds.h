@@ -34,7 +34,6 @@
 #include <tuple>
 #include <vector>
 
-#include "sim/apps/choose/search/bounds/boundary_table.h"
 #include "sim/apps/choose/search/bounds/cut_table.h"
 #include "sim/apps/choose/search/bounds/idle_network.h"
 #include "sim/apps/choose/search/bounds/idle_pipeline.h"

@@ -17,7 +17,7 @@
 //                       the embedding and the head each replace a layer on the first and last
 //                       stage.
 //
-// step_model.h and step_stack.h have the defaults for the model and the software.
+// step_scenario.cpp and step_stack.h have the defaults for the model and the software.
 #pragma once
 
 #include <string>

@@ -1,6 +1,6 @@
 // One row of a table of published throughputs: images, sentences or seconds of audio per second on
 // a number of GPUs (README of tests/validation). Such tables name a benchmark, whose scripts supply
-// the other settings (benchmarks.h).
+// the other settings (throughput_scenario.cpp).
 #pragma once
 
 #include <cstdint>

@@ -1,17 +1,76 @@
 #include "sim/apps/fit/validation/tables/throughput_scenario.h"
 
 #include <algorithm>
+#include <cstdint>
+#include <optional>
+#include <string>
 #include <utility>
 
-#include "sim/apps/fit/validation/tables/benchmarks.h"
+#include "sim/apps/fit/validation/tables/data_tables.h"
 #include "sim/apps/fit/validation/tables/decoded_images.h"
 #include "sim/apps/fit/validation/tables/step_cells.h"
+#include "sim/apps/fit/validation/tables/throughput_row.h"
 #include "sim/base/json_writer.h"
 #include "sim/model/composition.h"
 #include "sim/predict/stage_memory.h"
 
 namespace stepcast {
 namespace {
+
+/// Benchmark settings that published throughput tables omit: the model file, the sample length, the
+/// optimizer, and where images are decoded. Each value comes from the benchmark's scripts or data,
+/// and is not tuned to the predictions.
+struct Benchmark {
+  std::string model;  ///< name of the shipped model file
+  std::string stack;  ///< name of the built-in software stack
+  std::string optimizer;
+  std::int64_t seq_len = 1;  ///< tokens per sequence; 1 if samples are images or audio
+  /// Some benchmarks have a later training phase with longer sequences. These are that phase's
+  /// maximum and mean sequence length, padded to a multiple of 64. Both are 0 if there is no such
+  /// phase.
+  std::int64_t longest = 0, mean_of_longest = 0;
+  /// The fraction of the tokens for which vocabulary logits are computed. BERT masks 15 % of the
+  /// tokens [Devlin et al. 2018], and the benchmark scripts compute logits only for those.
+  /// Question-answering benchmarks compute none.
+  double predicted_tokens = 1;
+  /// Samples packed into one sequence, without padding.
+  std::int64_t packed = 1;
+  /// Whether the table gives the batch size in tokens instead of sequences. Each GPU then processes
+  /// as many sequences as fit into micro_batch_size tokens.
+  bool batch_in_tokens = false;
+  /// Images per GPU and microbatch, if the table does not specify it.
+  std::int64_t images = 0;
+  /// Whether the host's CPU cores decode JPEG images.
+  bool decoded_by_host = false;
+};
+
+/// Returns the benchmark settings for a row of a throughput table, or nothing if it is unknown.
+std::optional<Benchmark> find_benchmark(const ThroughputRow& row) {
+  for (const CsvCells& known : data_rows("benchmarks")) {
+    const std::string framework = known.text("framework");
+    if (known.text("published") != row.model || (!framework.empty() && framework != row.framework))
+      continue;
+    return Benchmark{.model = known.text("model"),
+                     .stack = known.text("stack"),
+                     .optimizer = known.text("optimizer"),
+                     .seq_len = known.integer("seq_len").value_or(1),
+                     .longest = known.integer("longest").value_or(0),
+                     .mean_of_longest = known.integer("mean_of_longest").value_or(0),
+                     .predicted_tokens = known.number("predicted_tokens").value_or(1),
+                     .packed = known.integer("packed").value_or(1),
+                     .batch_in_tokens = known.flag("batch_in_tokens").value_or(false),
+                     .images = known.integer("images").value_or(0),
+                     .decoded_by_host = known.flag("decoded_by_host").value_or(false)};
+  }
+  return std::nullopt;
+}
+
+/// Explains why find_benchmark() has no benchmark for `row`: returns the unsupported feature that
+/// the row's model needs, such as "recurrent layers". Returns "" if the model is not recognized.
+std::string missing_for(const ThroughputRow& row) {
+  const CsvCells* const known = find_data_row("unsupported_models", row.model);
+  return known ? known->text("needs") : "";
+}
 
 /// The relative standard deviation of speed among GPUs of the same model. With values from 0.02 to
 /// 0.025, the published speedups of 2 to 256 GPUs over one GPU are predicted without bias, for

@@ -1,5 +1,5 @@
 // Converts a published throughput measurement into a purely data-parallel scenario. Settings that
-// the row omits are taken from its benchmark (benchmarks.h), and are recorded as assumptions.
+// the row omits are taken from its benchmark, and are recorded as assumptions.
 #pragma once
 
 #include <string>

@@ -1,4 +1,4 @@
-"""Sections of the exported stepcast_layers.py, which megatron_layers.cpp selects."""
+"""Sections of the exported stepcast_layers.py, which megatron_features.cpp selects."""
 # mypy: allow-untyped-defs
 __QK_LAYERNORM__ = False
 

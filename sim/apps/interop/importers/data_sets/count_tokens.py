@@ -1,4 +1,4 @@
-"""Counts tokens for tokenizer.cpp, which runs this text with `python -c` and the path of a tokenizer.json.
+"""Counts tokens for data_set.cpp, which runs this text with `python -c` and the path of a tokenizer.json.
 
 Each input line is a JSON list: a sequence's text, a number of tokens to add, and its conversation or null. Each output
 line has the sequence's token count, and 1 if the chat template was applied, else 0. Two lines follow: the parts of

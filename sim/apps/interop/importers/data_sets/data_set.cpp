@@ -2,23 +2,137 @@
 
 #include <algorithm>
 #include <cmath>
+#include <cstdint>
+#include <cstdlib>
 #include <filesystem>
+#include <functional>
 #include <numeric>
+#include <span>
+#include <string>
+#include <vector>
 
-#include "sim/apps/interop/importers/data_sets/file_formats.h"
+#include "sim/apps/interop/importers/data_sets/conversation.h"
 #include "sim/apps/interop/importers/data_sets/json_records.h"
 #include "sim/apps/interop/importers/data_sets/python_json.h"
 #include "sim/apps/interop/importers/data_sets/sample_forms.h"
-#include "sim/apps/interop/importers/data_sets/tokenizer.h"
-#include "sim/apps/interop/importers/data_sets/weighted_lengths.h"
+#include "sim/base/embedded_file.h"
 #include "sim/base/input_guard.h"
+#include "sim/base/json_writer.h"
 #include "sim/base/plain_text.h"
+#include "sim/base/process/program_output.h"
 #include "sim/base/quantity_text.h"
+#include "sim/base/words.h"
 #include "sim/plan/fields/length_fields.h"
 #include "sim/scenario/lengths_file.h"
 
 namespace stepcast {
 namespace {
+
+struct WeightedLength {
+  std::int64_t tokens = 0;
+  double weight = 1;  ///< the number of sequences in the dataset that this entry represents
+};
+
+/// Returns how many quantiles to use so that the last one, which is set to the maximum length,
+/// raises the mean by at most 1 %. `sample` must be sorted by length, and `sequences` is the sum of
+/// its weights.
+std::size_t number_of_quantiles(const std::vector<WeightedLength>& sample, double sequences) {
+  constexpr double kLeastQuantiles = 5000, kShareOfLongest = 0.01;
+  double mean = 0;
+  for (const auto& [tokens, weight] : sample)
+    mean += static_cast<double>(tokens) * weight / sequences;
+  const double needed = static_cast<double>(sample.back().tokens) / (kShareOfLongest * mean);
+  const double most = std::min(std::max(sequences, static_cast<double>(sample.size())),
+                               static_cast<double>(kMaxListedLengths));
+  return static_cast<std::size_t>(std::llround(std::min(std::max(needed, kLeastQuantiles), most)));
+}
+
+/// Returns an unweighted list of sequence lengths that approximates the distribution of `sample`,
+/// which must not be empty. If all weights are equal, the lengths are returned unchanged. Otherwise
+/// the result is evenly spaced quantiles, with the maximum length as the last entry. There are
+/// enough quantiles that this entry adds at most 1 % to the mean.
+std::vector<std::int64_t> equally_likely_lengths(std::vector<WeightedLength> sample) {
+  std::vector<std::int64_t> lengths;
+  if (std::ranges::adjacent_find(sample, std::not_equal_to(), &WeightedLength::weight) ==
+      sample.end()) {
+    for (const WeightedLength& one : sample) lengths.push_back(one.tokens);
+    return lengths;
+  }
+  std::ranges::stable_sort(sample, {}, &WeightedLength::tokens);
+  double sequences = 0, passed = 0;
+  for (const WeightedLength& one : sample) sequences += one.weight;
+  const auto count = static_cast<double>(number_of_quantiles(sample, sequences));
+  for (const auto& [tokens, weight] : sample) {
+    passed += weight;
+    lengths.resize(static_cast<std::size_t>(std::llround(passed / sequences * count)), tokens);
+  }
+  lengths.back() = sample.back().tokens;
+  return lengths;
+}
+
+// Counts tokens with the Python packages `tokenizers` and `jinja2`, in a child process.
+
+struct TokenCounts {
+  std::vector<std::int64_t> counts = {};  ///< the number of tokens in each sequence
+  std::string failure = {};               ///< the reason why tokenization failed; empty on success
+  /// The number of conversations that were rendered with the model's chat template.
+  std::int64_t templated = 0;
+  /// The reason why some conversations could not be rendered with the chat template.
+  std::string template_failure = {};
+  /// The conversation fields ("tools", "tool_calls" or "reasoning") that the chat template omits
+  /// from its output.
+  std::vector<std::string> unprinted = {};
+};
+
+constexpr EmbeddedFile kCountingProgram[] = {
+#include "count_tokens.inc"
+};
+constexpr int kPackageIsMissing = 3;
+
+std::string line_for_tokenizer(const SampleText& sequence) {
+  std::string line = "[";
+  append_json_string(line, sequence.text);
+  return line + ", " + std::to_string(sequence.tokens) + ", " +
+         (sequence.chat.empty() ? "null" : sequence.chat) + "]\n";
+}
+
+/// Parses the output of the token-counting script. Returns an empty result if the output is
+/// incomplete or malformed.
+TokenCounts printed_counts(const std::string& printed, std::size_t sequences) {
+  const std::vector<std::string> lines = split_at(printed, "\n");
+  if (lines.size() != sequences + 2) return {};
+  TokenCounts result{.template_failure = lines.back(),
+                     .unprinted = split_at(lines[sequences], "- ")};
+  for (const std::string& line : std::span(lines).first(sequences)) {
+    const auto count = number_of<std::int64_t>(line.substr(0, line.find(' ')));
+    if (!count) return {};
+    result.counts.push_back(*count);
+    result.templated += line.ends_with(" 1") ? 1 : 0;
+  }
+  return result;
+}
+
+/// Counts the tokens of `sequences` with the tokenizer.json at `file`. Applies the chat template in
+/// the same folder, if there is one. Runs the Python interpreter named by $STEPCAST_PYTHON, or
+/// python3 by default.
+TokenCounts count_tokens(std::span<const SampleText> sequences, const std::string& file) {
+  std::string input;
+  for (const SampleText& sequence : sequences) input += line_for_tokenizer(sequence);
+  const char* const chosen = std::getenv("STEPCAST_PYTHON");
+  const std::string python = chosen != nullptr && *chosen != '\0' ? chosen : "python3";
+  const auto [code, printed] =
+      run_program({python, "-c", std::string(kCountingProgram[0].text), file}, input);
+  if (code == ProgramOutput::kNoTemporaryFile)
+    return {.failure = "the temporary file for the tokenizer cannot be written"};
+  if (code == kPackageIsMissing || code == ProgramOutput::kNotStarted)
+    return {.failure = python +
+                       (code == ProgramOutput::kNotStarted ? " cannot be started"
+                                                           : " lacks the package tokenizers") +
+                       " (STEPCAST_PYTHON selects another interpreter)"};
+  TokenCounts result = printed_counts(printed, sequences.size());
+  if (code == 0 && !result.counts.empty()) return result;
+  return {.failure = "the package tokenizers cannot use " + file};
+}
 
 /// The approximate number of bytes per token for English prose with modern tokenizers.
 constexpr double kBytesPerToken = 4;

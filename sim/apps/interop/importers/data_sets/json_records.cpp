@@ -5,12 +5,56 @@
 #include <map>
 #include <utility>
 
-#include "sim/apps/interop/importers/data_sets/file_formats.h"
 #include "sim/apps/interop/importers/data_sets/record_fields.h"
+#include "sim/base/error.h"
+#include "sim/base/input/input_file.h"
 #include "sim/base/json_document.h"
+#include "sim/base/plain_text.h"
+#include "sim/base/text_encoding.h"
 
 namespace stepcast {
 namespace {
+
+struct FileSignature {
+  std::string_view start, name;
+};
+constexpr FileSignature kBinaryDataFormats[] = {{"PAR1", "Parquet"},
+                                                {"ARROW1", "Arrow"},
+                                                {"\xff\xff\xff\xff", "Arrow"},
+                                                {"\x93NUMPY", "a NumPy array"},
+                                                {"\x89HDF", "HDF5"},
+                                                {"SQLite format", "SQLite"},
+                                                {"Obj\x01", "Avro"},
+                                                {"\x80\x04", "a Python pickle"},
+                                                {"\x80\x05", "a Python pickle"},
+                                                {"MMIDIDX", "an indexed data set of Megatron-LM"}};
+constexpr FileSignature kFilesWithoutData[] = {
+    {"version https://git-lfs", "is a Git LFS pointer, not the data; run `git lfs pull`"},
+    {"<!DOCTYPE", "is a web page, not the data; download the raw file"},
+    {"<!doctype", "is a web page, not the data; download the raw file"},
+    {"<html", "is a web page, not the data; download the raw file"},
+    {"//", "begins with a comment, which JSON does not allow; remove it"},
+    {"/*", "begins with a comment, which JSON does not allow; remove it"}};
+
+[[noreturn]] void reject_binary_format(const std::string& file, std::string_view name) {
+  throw Error(ErrorKind::kUnsupported,
+              {{.file = file,
+                .message = "is " + std::string(name) +
+                           ", which is not supported; save the samples as JSONL, as "
+                           "Dataset.to_json() does, or their lengths as one number a line",
+                .unsupported = true}});
+}
+
+void reject_unread_formats(const std::string& file) {
+  if (file.ends_with(".parquet")) reject_binary_format(file, "Parquet");
+  if (file.ends_with(".arrow")) reject_binary_format(file, "Arrow");
+  ByteStream bytes = InputFile(file, std::numeric_limits<std::uint64_t>::max()).contents();
+  const std::string_view head = bytes.peek(64);
+  for (const auto& [start, name] : kBinaryDataFormats)
+    if (head.starts_with(start)) reject_binary_format(file, name);
+  for (const auto& [start, message] : kFilesWithoutData)
+    if (head.starts_with(start)) bytes.fail(std::string(message));
+}
 
 bool is_base64_url(std::string_view text) {
   return text.starts_with("data:") && text.substr(0, 64).find(";base64,") != std::string_view::npos;
@@ -157,7 +201,73 @@ class RecordSplitter {
   bool is_in_list_ = false, is_in_text_field_ = true;
 };
 
+/// Opens `file` as a stream of decompressed text, with no size limit. Throws the same errors as
+/// InputFile.
+ByteStream text_of_data_file(const std::string& file) {
+  return utf8_stream(InputFile(file, std::numeric_limits<std::uint64_t>::max()).contents());
+}
+
 }  // namespace
+
+DataFormat data_format_of(const std::string& file) {
+  reject_unread_formats(file);
+  ByteStream text = text_of_data_file(file);
+  std::string head(text.peek(kMaxLineBytes));
+  std::erase_if(head, [](char c) { return c == ' ' || c == '\t' || c == '\r'; });
+  const std::vector<std::string> lines = split_at(head, "\n");
+  if (lines.empty()) return DataFormat::kOther;
+  const std::string& first = lines.front();
+  if (lines.size() > 1 && first.starts_with('#') && lines[1].starts_with('{'))
+    text.fail("begins with a comment, which JSON does not allow; remove it");
+  if (lines.size() > 1 && first.ends_with(']') && lines[1].starts_with('[') &&
+      (!first.starts_with("[{") ||
+       is_listed(first, R"([{"role"* [{"content"* [{"from"* [{"value"*)")))
+    return DataFormat::kLinesOfLists;
+  std::erase(head, '\n');
+  if (is_listed(head, R"({* [{* [[* ["*)")) return DataFormat::kRecords;
+  const std::vector<std::string> columns = split_at(first, ",;\"");
+  const bool has_texts =
+      std::ranges::count(columns, "length") == 0 && std::ranges::any_of(columns, may_hold_text);
+  return has_texts ? DataFormat::kTextTable : DataFormat::kOther;
+}
+
+void RecordSampler::Stratum::add(std::uint64_t key, std::int64_t number, const JsonRecord& record) {
+  // Limit the total size of the kept records to bound the tokenization time. A dataset with long
+  // records therefore gets a smaller sample.
+  constexpr std::size_t kMaxBytes = std::size_t{32} << 20;
+  if (key >= limit) return;
+  kept.emplace(key, Numbered{number, record});
+  bytes += record.text.size();
+  while (kept.size() > most || (bytes > kMaxBytes && kept.size() > least)) {
+    const auto last = std::prev(kept.end());
+    limit = last->first;
+    bytes -= last->second.second.text.size();
+    kept.erase(last);
+  }
+}
+
+void RecordSampler::add(const JsonRecord& record) {
+  random_.add(keys_(), total_, record);
+  longest_.add(
+      static_cast<std::uint64_t>(std::numeric_limits<std::int64_t>::max() - record.text_bytes),
+      total_, record);
+  ++total_;
+}
+
+std::vector<JsonRecord> RecordSampler::take() && {
+  std::map<std::int64_t, JsonRecord> ordered;
+  for (auto& [key, numbered] : longest_.kept) ordered.insert(std::move(numbered));
+  std::erase_if(random_.kept,
+                [&](const auto& entry) { return ordered.contains(entry.second.first); });
+  const auto others = static_cast<double>(total_ - std::ssize(ordered));
+  for (auto& [key, numbered] : random_.kept) {
+    numbered.second.weight = others / static_cast<double>(random_.kept.size());
+    ordered.insert(std::move(numbered));
+  }
+  std::vector<JsonRecord> records;
+  for (auto& [number, record] : ordered) records.push_back(std::move(record));
+  return records;
+}
 
 RecordSample sample_json_records(std::span<const std::string> files, std::int64_t first) {
   RecordSampler sampler;

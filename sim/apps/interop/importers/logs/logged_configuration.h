@@ -11,6 +11,19 @@
 
 namespace stepcast {
 
+// Extracts settings from the messages that Transformers, DeepSpeed and LLaMA-Factory log before
+// training starts. This is needed because most training scripts do not print the Trainer's
+// arguments.
+
+/// A pseudo-argument, unknown to the Trainer, which records that DeepSpeed offloads the optimizer
+/// to the CPU.
+inline constexpr const char* kLoggedOffloadKey = "offload_optimizer";
+
+/// Adds the settings that the log line `line` reports to `settings`, as the key-value pairs that
+/// the `--set` option accepts.
+void add_settings_of_trainer_message(std::string_view line,
+                                     std::map<std::string, std::string>& settings);
+
 /// Returns the name of the import format, such as "megatron-lm", for the configuration in `log`.
 /// `has_model` is true if the user specified the model, directly or through a file. If the log has
 /// no configuration, throws an Error(kUsage) that suggests another command. Throws Error(kInput) if

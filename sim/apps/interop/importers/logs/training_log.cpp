@@ -4,20 +4,127 @@
 #include <array>
 #include <cmath>
 #include <limits>
+#include <optional>
+#include <string>
+#include <vector>
 
 #include "sim/apps/interop/importers/logs/gpu_name.h"
 #include "sim/apps/interop/importers/logs/log_readers.h"
-#include "sim/apps/interop/importers/logs/printed_model.h"
+#include "sim/apps/interop/importers/logs/logged_model.h"
 #include "sim/apps/interop/importers/logs/rl_signs.h"
+#include "sim/apps/interop/importers/logs/torchtitan_model.h"
 #include "sim/apps/interop/importers/logs/trainer_arguments.h"
 #include "sim/apps/interop/importers/logs/unsloth_banner.h"
 #include "sim/apps/interop/timings/event_reader.h"
+#include "sim/apps/interop/timings/log_text.h"
 #include "sim/apps/interop/timings/times_recorder.h"
 #include "sim/base/input/input_file.h"
+#include "sim/base/json_document.h"
+#include "sim/base/plain_text.h"
 #include "sim/base/text_encoding.h"
 
 namespace stepcast {
 namespace {
+
+/// Extracts the model's dimensions from a log. Transformers prints the config.json after "Model
+/// config", and torchtitan prints the model arguments after "Building".
+class PrintedModel {
+ public:
+  void add(const PlainLine& line);
+  /// Returns the last model that was printed before training last started. If no model precedes the
+  /// start of training, returns the last model in the log. Corrupted printouts are ignored.
+  LoggedModel finish() const { return trained_.config.empty() ? latest_ : trained_; }
+
+ private:
+  void begin_object(const PlainLine& line, bool is_titan);
+  void add_to_object(const PlainLine& line);
+  void end_object();
+
+  LoggedModel latest_, trained_;
+  std::string name_;        ///< name of the model that is printed next
+  std::string titan_name_;  ///< torchtitan's model name, without the flavor
+  std::string object_;      ///< the model's JSON text collected so far
+  /// The line prefix, such as "[rank0]:", of the rank whose JSON is being collected. Unset when no
+  /// JSON is being collected.
+  std::optional<std::string> labels_;
+  int depth_ = 0;
+  bool is_titan_ = false;
+};
+
+/// Extracts the checkpoint name from the path of a config.json. Handles both ordinary folders and
+/// Hugging Face cache paths ("models--ORG--NAME").
+std::string checkpoint_of_config(std::string_view path) {
+  std::vector<std::string> parts = split_at(path, "/\\ ");
+  for (const std::string& part : parts)
+    if (part.starts_with("models--")) return part.substr(part.rfind("--") + 2);
+  return parts.size() > 1 && parts.back() == "config.json" ? parts[parts.size() - 2] : "";
+}
+
+/// Replaces Infinity and NaN, which Python writes but JSON forbids, with null.
+std::string with_finite_numbers(std::string_view row) {
+  const std::size_t end = row.size() - (row.ends_with(',') ? 1 : 0);
+  for (const std::string_view word : {"-Infinity", "Infinity", "NaN"})
+    if (row.substr(0, end).ends_with(word))
+      return std::string(row.substr(0, end - word.size())) + "null" + std::string(row.substr(end));
+  return std::string(row);
+}
+
+/// Returns whether `row` looks like a line of pretty-printed JSON rather than unrelated log output.
+bool is_row_of_json(std::string_view row) {
+  if (row.starts_with('"')) return true;
+  if (row.ends_with(',')) row.remove_suffix(1);
+  return is_listed(row, "{ } [ ] {} [] true false null") || is_rest_of_number(row);
+}
+
+void PrintedModel::add(const PlainLine& line) {
+  if (labels_) add_to_object(line);
+  if (line.has("- Applied "))
+    latest_.is_wrapped_by_fsdp |= line.has("FSDP") || line.has("HSDP") || line.has("fully_shard");
+  if (line.has("Running training") || line.has("Training starts at step")) trained_ = latest_;
+  if (const auto path = text_after(line.text, "loading configuration file ");
+      path && !line.has("generation_config"))
+    name_ = checkpoint_of_config(*path);
+  if (line.text.ends_with("Config { ") && line.has("Model config ")) begin_object(line, false);
+  const auto flavor = titan_flavor_in(line.text);
+  if (!flavor) return;
+  titan_name_ = flavor->name;
+  name_ = flavor->name + "-" + flavor->flavor;
+  if (flavor->arguments == "{ ")
+    begin_object(line, true);
+  else
+    latest_ = {.config = titan_config_of_repr(flavor->arguments), .name = name_};
+}
+
+void PrintedModel::begin_object(const PlainLine& line, bool is_titan) {
+  const std::string_view labels = launcher_labels(line.text);
+  // Several ranks may print the model config at once. Ignore this copy if another rank's copy is
+  // still being read.
+  if (labels_ && *labels_ != labels) return;
+  labels_ = labels;
+  object_ = "{";
+  depth_ = 1;
+  is_titan_ = is_titan;
+}
+
+void PrintedModel::add_to_object(const PlainLine& line) {
+  constexpr std::size_t kMaxBytes = std::size_t{4} << 20;
+  const std::string row = with_finite_numbers(bare_line(line.text));
+  if (launcher_labels(line.text) != *labels_ || !is_row_of_json(row)) return;
+  object_ += row;
+  if (row.ends_with('{') || row.ends_with('[')) ++depth_;
+  if (row.starts_with('}') || row.starts_with(']')) --depth_;
+  if (depth_ == 0) end_object();
+  if (depth_ == 0 || object_.size() > kMaxBytes) labels_.reset();
+}
+
+void PrintedModel::end_object() {
+  try {
+    const JsonValue root = parse_json(object_, "").root();
+    latest_ = {.config = is_titan_ ? titan_config_of_json(root, titan_name_) : object_,
+               .name = name_};
+  } catch (const Error&) {  // Ignore a config that interleaved output has corrupted.
+  }
+}
 
 constexpr std::uint64_t kAnyLogSize = std::numeric_limits<std::uint64_t>::max();
 /// Programs print their versions when they start, so only this many lines are searched for them.

@@ -11,8 +11,8 @@
 #include <string>
 #include <vector>
 
+#include "sim/apps/interop/importers/framework_run.h"
 #include "sim/apps/interop/importers/logs/logged_model.h"
-#include "sim/apps/interop/importers/logs/logged_work.h"
 #include "sim/apps/interop/importers/megatron/argument_table.h"
 #include "sim/apps/interop/importers/versions/package_versions.h"
 #include "sim/base/error.h"

@@ -1,23 +1,26 @@
 #include "sim/apps/interop/importers/megatron/megatron_flags.h"
 
 #include <algorithm>
+#include <optional>
 #include <string_view>
 #include <utility>
 
+#include "sim/apps/interop/importers/deepspeed/deepspeed.h"
 #include "sim/apps/interop/importers/fine_tuning/megatron_adapters.h"
+#include "sim/apps/interop/importers/framework_run.h"
 #include "sim/apps/interop/importers/key_tables.h"
 #include "sim/apps/interop/importers/megatron/argument_table.h"
-#include "sim/apps/interop/importers/megatron/flag_synonyms.h"
-#include "sim/apps/interop/importers/megatron/megatron_attention.h"
-#include "sim/apps/interop/importers/megatron/megatron_deepspeed.h"
+#include "sim/apps/interop/importers/megatron/flag_checks.h"
 #include "sim/apps/interop/importers/megatron/megatron_experts.h"
 #include "sim/apps/interop/importers/megatron/megatron_memory.h"
 #include "sim/apps/interop/importers/megatron/megatron_model.h"
 #include "sim/apps/interop/importers/megatron/megatron_plan.h"
 #include "sim/apps/interop/importers/megatron/megatron_program.h"
+#include "sim/apps/interop/importers/megatron/megatron_release.h"
 #include "sim/apps/interop/importers/megatron/megatron_script.h"
 #include "sim/apps/interop/importers/megatron/megatron_training.h"
 #include "sim/apps/interop/settings/flag_list.h"
+#include "sim/apps/interop/settings/settings.h"
 #include "sim/apps/interop/shell/script_flags.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/text_encoding.h"
@@ -25,6 +28,235 @@
 
 namespace stepcast {
 namespace {
+
+/// For each flag in `flags` that comes from a fork or an older release, appends the equivalent flag
+/// of current Megatron-LM. The appended flag overrides a flag of the same name in the input file.
+/// Error messages show the original spelling.
+void translate_synonyms(FlagList& flags) {
+  for (const KeyRow& synonym : key_tables("megatron_lm").renamed) {
+    const std::vector<std::string> written = split_at(synonym.keys, " ");
+    const std::vector<std::string> meaning = split_at(synonym.what, " ");
+    const Flag* const source = flags.find(written.front());
+    if (source == nullptr || has_no_effect(flags, *source)) continue;
+    if (written.size() > 1 && flags.word(written.front()) != written.back()) continue;
+    // If the user gave a flag with --set, do not let an alternative name for it in the imported
+    // file override that value. Flags from --set have line number 0.
+    if (const Flag* const own = flags.find(meaning.front());
+        own && own->line == 0 && source->line > 0)
+      continue;
+    Flag flag = *source;
+    if (flag.written_as.empty()) flag.written_as = flag.name;
+    flag.name = meaning.front();
+    if (meaning.size() > 1) flag.values = {meaning.back()};
+    flags.add(std::move(flag));
+  }
+}
+
+// Decides which attention kernel a Megatron-LM run uses. Its default depends on the release.
+
+bool is_turned_off(const FlagList& flags, const char* variable) {
+  const auto found = flags.environment.find(variable);
+  return found != flags.environment.end() && found->second == "0";
+}
+
+/// Returns the value of --transformer-impl, or "". It uses peek(), which does not mark the flag as
+/// read, so that report_unread_flags() can still report the flag as not modeled.
+std::string transformer_impl(const FlagList& flags) {
+  // A layer specification takes precedence over that flag.
+  if (const Flag* const spec = flags.peek("--spec");
+      spec && !spec->values.empty() && is_listed(spec->values.back(), "local *_local_spec"))
+    return "local";
+  const Flag* const flag = flags.peek("--transformer-impl");
+  return flag == nullptr || flag->values.empty() ? "" : flag->values.front();
+}
+
+/// Returns whether the run uses unfused attention. Without Transformer Engine, Megatron-LM fuses
+/// attention only if a flag such as --use-flash-attn is given.
+bool has_unfused_attention(FlagList& flags, FrameworkRun& run) {
+  if (is_one_of(flags.word("--attention-backend"), {"unfused", "local"})) return true;
+  if (run.plan.cp > 1) return false;
+  if (is_turned_off(flags, "NVTE_FUSED_ATTN") && is_turned_off(flags, "NVTE_FLASH_ATTN"))
+    return true;
+  if (flags.peek("--use-flash-* --flash-att*")) return false;
+  if (const std::string impl = transformer_impl(flags); !impl.empty()) return impl == "local";
+  if (flags.from_log) return legacy_release_flag(flags) != nullptr;
+  if (flags.word("--tokenizer-type") == "PretrainedFromHF" && !flags.peek("--attention-backend")) {
+    run.assumed.push_back(assumption_note(
+        "attention_kernel",
+        "attention is unfused, as in the forks of MindSpeed and BigScience, which have this "
+        "tokenizer (--set transformer-impl=transformer_engine)",
+        {{"attention", "unfused"}}, "--set"));
+    return true;
+  }
+  if (flags.from_settings || needs_megatron_core(flags) || size_of(run.training.precision) == 4)
+    return false;
+  const Flag* const legacy = legacy_release_flag(flags);
+  run.assumed.push_back(assumption_note(
+      "attention_kernel",
+      legacy ? "attention is unfused, as in the releases and forks that have " + legacy->name +
+                   " (--set transformer-impl=transformer_engine)"
+             : "attention is fused, as by default in Megatron-LM since 2024 (for an older "
+               "release, --set attention-backend=unfused)",
+      {{"attention", legacy ? "unfused" : "fused"}}, "--set"));
+  return legacy != nullptr;
+}
+
+/// Returns whether the run explicitly selects FlashAttention, instead of letting Transformer Engine
+/// choose the attention kernel.
+bool calls_flash_attention(FlagList& flags, const FrameworkRun& run) {
+  if (flags.word("--attention-backend") == "flash" || is_turned_off(flags, "NVTE_FUSED_ATTN"))
+    return true;
+  if (run.stack != "megatron-core" || !flags.peek("--use-flash-attn*")) return false;
+  if (const std::string impl = transformer_impl(flags); !impl.empty()) return impl == "local";
+  return legacy_release_flag(flags) != nullptr;
+}
+
+/// Records the attention kernel, and whether attention dropout is used, in the stack options of
+/// `run`. The precision and the plan of `run` must already be set.
+void read_megatron_attention(FlagList& flags, FrameworkRun& run) {
+  // Among the stacks that this importer selects, only megatron-deepspeed defaults to unfused
+  // attention with dropout. The code below records only the differences from the stack's defaults.
+  const bool is_unfused_stack = run.stack == "megatron-deepspeed";
+  const bool is_unfused = is_unfused_stack || has_unfused_attention(flags, run);
+  const bool drops = number_of<double>(flags.word("--attention-dropout")).value_or(0.1) > 0;
+  // A NeMo configuration that lacks the key may get it from a recipe.
+  run.has_fused_attention_dropout =
+      !is_unfused && drops && (!flags.from_settings || flags.has("--attention-dropout"));
+  if (is_unfused) {
+    if (!is_unfused_stack) run.choices.emplace_back("attention", "unfused");
+    if (drops != is_unfused_stack && !flags.from_settings)
+      run.traits.emplace_back("attention_dropout", drops);
+    if (flags.has("--no-masked-softmax-fusion"))
+      leave_out(run.left_out, "--no-masked-softmax-fusion: scaling, mask and softmax are fused");
+  } else if (!flags.from_settings && size_of(run.training.precision) < 4 &&
+             calls_flash_attention(flags, run)) {
+    const std::string version = flags.word("--flash-attention-version");
+    run.choices.emplace_back("attention", version == "3" ? "flash3" : "flash2");
+    if (!is_one_of(version, {"2", "3"}))
+      run.assumed.push_back(
+          assumption_note("flash_attention_version",
+                          "FlashAttention has version 2 (--set flash-attention-version=3)",
+                          {{"version", "2"}}, "--set"));
+    if (transformer_impl(flags) == "local" &&
+        !flags.peek("--use-legacy-models --attention-backend"))
+      run.assumed.push_back(assumption_note(
+          "attention_kernel",
+          "--use-flash-attn has an effect, which it lacks with the local layers of NVIDIA's "
+          "Megatron Core (--set attention-backend=unfused)",
+          {{"attention", "flash"}}, "--set"));
+  } else if (run.stack == "megatron-core" && !flags.from_log && flags.peek("--use-flash-attn*") &&
+             !flags.peek("--transformer-impl") && !needs_megatron_core(flags)) {
+    run.assumed.push_back(assumption_note(
+        "attention_kernel",
+        "Transformer Engine chooses the attention kernel, as by default in Megatron-LM since 2024 "
+        "(for an older release, --set transformer-impl=local)",
+        {{"attention", "transformer_engine"}}, "--set"));
+  }
+}
+
+/// Returns the settings in the --deepspeed-config file, or nothing if the file is unavailable or is
+/// not valid JSON. The JSON can be invalid if a launch script generates it from variables with
+/// unknown values.
+std::optional<Config> deepspeed_file(FlagList& flags) {
+  const auto file = flags.config_files.find(flags.word("--deepspeed-config"));
+  if (file == flags.config_files.end() || file->second.find('{') == std::string::npos)
+    return std::nullopt;
+  try {
+    return Config(read_settings(file->second, file->first, {}));
+  } catch (const Error&) {
+    return std::nullopt;
+  }
+}
+
+/// Derives the global batch size and the number of GPUs from the batch settings of the DeepSpeed
+/// configuration, if the Megatron flags did not specify them.
+void apply_deepspeed_batches(Config& config, FrameworkRun& run) {
+  const auto setting = [&](const char* key) -> std::int64_t {
+    return std::max(number_of<std::int32_t>(config.word(key)).value_or(0), 0);
+  };
+  const std::int64_t global = setting("train_batch_size");
+  const std::int64_t micro = setting("train_micro_batch_size_per_gpu");
+  const std::int64_t steps = setting("gradient_accumulation_steps");
+  const Plan& plan = run.plan;
+  // The number of gradient accumulation steps comes from the DeepSpeed configuration, but the
+  // microbatch size comes from --micro-batch-size.
+  if (run.training.global_batch_size == 0) {
+    if (steps > 0)
+      run.microbatches = steps;
+    else if (global > 0 && micro > 0)
+      run.training.global_batch_size = global / micro * plan.micro_batch_size;
+  }
+  if (run.num_gpus != 0 || global == 0 || micro * steps == 0 || global % (micro * steps) != 0)
+    return;
+  run.num_gpus = config.gpus_of({global / (micro * steps), plan.tp, plan.cp, plan.pp});
+  run.assumed.push_back(assumption_note(kGpuCountCode,
+                                        "the batch settings of " + config.file() + " need " +
+                                            counted(run.num_gpus, "GPU") + "; --gpus changes that",
+                                        {{"num_gpus", std::to_string(run.num_gpus)}}, "--gpus"));
+}
+
+void apply_deepspeed_file(Config& config, FrameworkRun& run) {
+  // Keep the optimizer that the flags selected. Megatron-DeepSpeed passes its own optimizer to
+  // DeepSpeed, so the one in the DeepSpeed configuration is not used.
+  const std::string optimizer = run.training.optimizer;
+  read_deepspeed_engine(config, run);
+  run.training.optimizer = optimizer;
+  if (run.training.precision == Dtype::kFp32) {
+    if (config.on("fp16.enabled")) run.training.precision = Dtype::kFp16;
+    if (config.on(config.first_of("bf16.enabled bfloat16.enabled")))
+      run.training.precision = Dtype::kBf16;
+  }
+  config.raise_problems();
+  const auto compare = [&](const std::string& key, const char* flag, std::int64_t value) {
+    if (value > 0 && number_of<std::int64_t>(config.word(key)).value_or(value) != value)
+      run.assumed.push_back(assumption_note(
+          "flag_overrides_file",
+          std::string(flag) + " applies, although " + config.file() + " has " + key + " = " +
+              config.word(key),
+          {{"flag", std::string(flag)}, {"file", config.file()}, {"setting", key}}));
+  };
+  compare("train_batch_size", "--global-batch-size", run.training.global_batch_size);
+  compare("train_micro_batch_size_per_gpu", "--micro-batch-size", run.plan.micro_batch_size);
+  apply_deepspeed_batches(config, run);
+}
+
+/// Throws if --deepspeed-config is given without --zero-stage. It is called when that file cannot
+/// be read, in which case the ZeRO stage is unknown.
+void require_zero_stage(FlagList& flags) {
+  if (!flags.has("--deepspeed-config") || flags.has("--zero-stage")) return;
+  flags.refuse("--deepspeed-config",
+               ": the ZeRO stage is unknown, because stepcast cannot read this file; add --set "
+               "zero-stage=N with the file's zero_optimization.stage, or 0 if it has none",
+               /*unsupported=*/false, {"--set"});
+  flags.raise_problems();
+}
+
+/// Applies the --deepspeed-config file to `run`, whose flags must already have been read. As in
+/// DeepSpeed, the file's ZeRO stage and offload settings override the flags. If the file is
+/// unavailable, the flags are used instead and the assumption is recorded in `run`. Throws if the
+/// named file is unavailable and --zero-stage is not given.
+void read_megatron_deepspeed_file(FlagList& flags, FrameworkRun& run) {
+  if (!flags.has("--deepspeed")) return;
+  Plan& plan = run.plan;
+  if (std::optional<Config> config = deepspeed_file(flags)) {
+    apply_deepspeed_file(*config, run);
+  } else {
+    require_zero_stage(flags);
+    run.assumed.push_back(assumption_note(
+        "missing_deepspeed_file",
+        "DeepSpeed's own file, which is not read, has ZeRO stage " +
+            std::to_string(plan.zero_stage) +
+            (flags.has("--optimizer-cpu-offload") ? " and offloads only the optimizer"
+                                                  : " and no offload") +
+            " (--set zero-stage=N)",
+        {{"zero_stage", std::to_string(plan.zero_stage)}}, "--set"));
+  }
+  if (plan.zero_stage == 0 && run.training.precision == Dtype::kBf16) {
+    plan.zero_stage = 1;
+    run.assumed.push_back(assumption_note(
+        "sharded_bf16_optimizer", "DeepSpeed's bf16 optimizer shards its state like ZeRO stage 1"));
+  }
+}
 
 void read_gpus(FlagList& flags, FrameworkRun& run) {
   const std::int64_t per_node = flags.whole("--nproc-per-node", 0);

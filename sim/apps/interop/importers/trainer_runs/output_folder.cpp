@@ -3,17 +3,45 @@
 #include <filesystem>
 #include <numeric>
 
+#include "sim/apps/interop/importers/fine_tuning/fine_tuning_run.h"
+#include "sim/apps/interop/importers/fine_tuning/rl_methods.h"
 #include "sim/apps/interop/importers/fine_tuning/trainer.h"
 #include "sim/apps/interop/importers/logs/rl_signs.h"
 #include "sim/apps/interop/importers/recognise.h"
-#include "sim/apps/interop/importers/trainer_runs/model_card.h"
 #include "sim/apps/interop/importers/trainer_runs/pickled_arguments.h"
 #include "sim/apps/interop/settings/settings.h"
+#include "sim/apps/interop/timings/log_text.h"
 #include "sim/base/file_io.h"
+#include "sim/base/plain_text.h"
 #include "sim/base/words.h"
 
 namespace stepcast {
 namespace {
+
+constexpr const char* kWandbMetadata = "wandb-metadata.json";
+
+/// Reads the config.yaml of Weights & Biases, which wraps each setting as {value: ...}.
+Config wandb_settings(const std::string& file) {
+  if (file.empty()) return Config(FlagList(file, {}));
+  const FlagList written = read_settings(read_text_file(file, kMaxRunFileBytes), file, {});
+  std::vector<Flag> flags;
+  for (Flag flag : written.all()) {
+    const std::size_t at = (flag.name + ".").find(".value.");
+    if (at == std::string::npos) continue;
+    flag.name.erase(at, std::string_view(".value").size());
+    flags.push_back(std::move(flag));
+  }
+  FlagList settings(file, std::move(flags));
+  for (const std::string& name : written.empty_settings)
+    if (name.ends_with(".value")) settings.empty_settings.insert(name.substr(0, name.rfind('.')));
+  return Config(std::move(settings));
+}
+
+std::int64_t recorded_count(const FlagList& settings, std::string_view keys) {
+  const Flag* const flag = settings.peek(keys);
+  return flag && flag->values.size() == 1 ? number_of<std::uint16_t>(flag->values[0]).value_or(0)
+                                          : 0;
+}
 
 /// The saved Trainer arguments that affect a training step. The importer selects these and ignores
 /// the rest, which are numerous and differ between versions.
@@ -202,7 +230,92 @@ bool is_fine_tuning_configuration(const std::string& file) {
   }
 }
 
+/// Reads the base model and the fine-tuning method from the YAML header of the model card `file`.
+CardModel read_card_model(const std::string& file) {
+  const std::string text = read_text_file(file, kMaxRunFileBytes);
+  const auto has_tag = [&](const std::string& tag) {
+    return text_after(text, "\n- " + tag + "\n").has_value();
+  };
+  if (!has_tag("generated_from_trainer")) return {};
+  const std::string_view rest = text_after(text, "\nbase_model: ").value_or("");
+  return {.base_model = std::string(rest.substr(0, rest.find('\n'))),
+          .trains_all_weights = has_tag("llama-factory") && has_tag("full")};
+}
+
 }  // namespace
+
+std::string WandbRun::script() const {
+  std::string text = "torchrun";
+  for (const std::string& word : command) {
+    text += " '";
+    for (const char letter : word) text += letter == '\'' ? "'\\''" : std::string(1, letter);
+    text += '\'';
+  }
+  return text + "\n";
+}
+
+std::string WandbRun::file(const char* name) const {
+  const std::filesystem::path path = std::filesystem::path(folder) / name;
+  std::error_code failed;
+  return std::filesystem::is_regular_file(path, failed) ? path.string() : "";
+}
+
+std::string wandb_files_folder(const std::string& path) {
+  const std::filesystem::path given(path);
+  std::error_code failed;
+  if (given.filename() == kWandbMetadata)
+    return given.has_parent_path() ? given.parent_path().string() : ".";
+  for (const std::filesystem::path& folder : {given, given / "files"})
+    if (!path.empty() && std::filesystem::exists(folder / kWandbMetadata, failed)) return folder;
+  return "";
+}
+
+WandbRun read_wandb_run(const std::string& folder) {
+  const std::string path = std::filesystem::path(folder) / kWandbMetadata;
+  const std::string text = read_text_file(path, kMaxRunFileBytes);
+  FlagList metadata = read_settings(text, path, {});
+  WandbRun run{.folder = folder,
+               .command = {metadata.word("program", "train.py")},
+               .gpu = metadata.word("gpu"),
+               .config = wandb_settings("")};
+  if (const auto arguments = parse_json(text, path).root().member("args"))
+    for (const JsonValue& word : arguments->elements())
+      run.command.push_back(word.as_string().value_or(word.excerpt()));
+  run.config = wandb_settings(run.file("config.yaml"));
+  run.num_gpus = recorded_count(run.config, "world_size");
+  run.is_gpu_count_assumed = run.num_gpus == 0;
+  if (run.is_gpu_count_assumed)
+    run.num_gpus =
+        recorded_count(metadata, "gpu_count") *
+        std::max<std::int64_t>(recorded_count(metadata, "slurm.nnodes slurm.job_num_nodes"), 1);
+  return run;
+}
+
+TrainingLog read_model_card(const std::string& file) {
+  const std::string text = read_text_file(file, kMaxRunFileBytes);
+  // Missing keys need defaults: the card omits num_devices if it is 1, and total_train_batch_size
+  // if it equals train_batch_size.
+  const auto listed = [&](const std::string& key, std::int64_t otherwise) {
+    const std::int64_t count = count_after(text, "\n- " + key + ":", "\n");
+    return count > 0 ? count : otherwise;
+  };
+  TrainingLog card{.file = file};
+  if (text_after(text, "\n- generated_from_trainer\n"))
+    for (const std::string& method : split_at(kRlMethods, " "))
+      if (text_after(text, "\n- " + method + "\n")) card.rl_sign = "the model card's tag " + method;
+  const std::int64_t micro_batch = listed("train_batch_size", 0);
+  if (micro_batch == 0 || (!text_after(text, "hyperparameters were used") &&
+                           !text_after(text, "# Training hyperparameters")))
+    return card;
+  const std::int64_t batch = listed("total_train_batch_size", micro_batch),
+                     gpus = listed("num_devices", 1);
+  if (batch % micro_batch != 0 || batch / micro_batch % gpus != 0) return card;
+  card.format = LogFormat::kTrainer;
+  card.state(RunFact::kMicroBatch, micro_batch, 0);
+  card.state(RunFact::kGlobalBatch, batch, 0);
+  card.state(RunFact::kDataParallel, gpus, 0);
+  return card;
+}
 
 Config saved_settings(const std::string& path) {
   return Config(read_settings(read_text_file(path, kMaxRunFileBytes), path, {}));

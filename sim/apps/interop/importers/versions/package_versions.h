@@ -7,6 +7,9 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <vector>
+
+#include "sim/base/messages/note.h"
 
 namespace stepcast {
 
@@ -48,5 +51,10 @@ PackageVersions versions_of_option(std::span<const std::string> values);
 
 /// Returns "Transformers 4.49 and TRL 0.15.2".
 std::string versions_text(const PackageVersions& versions);
+
+/// Returns a note for each value of --versions that gives no version, for each package of a list
+/// whose releases are not modeled, and for each line of a file that names a modeled package without
+/// an exact version. versions_of_option() must have accepted `values`.
+std::vector<Note> unused_version_notes(std::span<const std::string> values);
 
 }  // namespace stepcast
