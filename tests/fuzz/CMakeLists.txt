@@ -20,7 +20,7 @@ fuzzed_library(calibration FILES apps/fit/calibration/log_lines.cpp apps/fit/cal
 fuzzed_library(topologies FILES topology/*.cpp apps/interop/topologies/bounded_xml.cpp apps/interop/topologies/n*.cpp
                                 apps/interop/topologies/topology_text.cpp
                LIBRARIES fuzzed_base PkgConfig::PUGIXML)
-fuzzed_library(kineto FILES apps/interop/kineto/*.cpp compute/*.cpp apps/judge/diagnosis/message_matching.cpp apps/judge/diagnosis/traced_run.cpp
+fuzzed_library(kineto FILES apps/interop/kineto/*.cpp compute/*.cpp apps/judge/diagnosis/traced_run.cpp
                             apps/judge/diagnosis/what_if.cpp
                LIBRARIES fuzzed_base)
 fuzzed_library(capture FILES capture/*.cpp memory/caching_allocator.cpp LIBRARIES fuzzed_base stepcast_workload)
