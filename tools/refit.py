@@ -31,8 +31,9 @@ def run_stepcast(program: str, *arguments: str | pathlib.Path, hide: str = "") -
 def refit(program: str, write: bool, *arguments: str | pathlib.Path) -> Any:
     """Runs `stepcast fit` on the files of this checkout, prints the fitted constants, and returns the JSON result."""
     result = json.loads(run_stepcast(program, "fit", "--json", *arguments, *["--write"] * write))
-    for note in result.get("notes", []):
-        print(note)
+    for note in result["coded_notes"]:
+        if not note["rows"]:
+            print(note["text"])
     return result
 
 

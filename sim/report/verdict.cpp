@@ -79,15 +79,18 @@ std::string memory_against_prediction(const Verdict& verdict) {
          against_prediction(memory, unit);
 }
 
-void write_judged_value(JsonWriter& json, const JudgedValue& value, bool is_size) {
-  for (const auto& [name, number] : {std::pair(std::string("measured"), value.measured),
-                                     {"predicted", value.predicted},
-                                     {"low", value.low},
-                                     {"high", value.high}})
-    is_size ? json.member(name + "_bytes", static_cast<std::int64_t>(number))
-            : json.member(name + "_s", number);
-  json.member("ratio", value.ratio());
-  if (value.tolerance) json.member("against", value.is_of_baseline ? "baseline" : "prediction");
+Figures judged_value_figures(const JudgedValue& value, bool is_size) {
+  const auto amount = [&](const std::string& name, double number) {
+    return is_size ? Figure(name + "_bytes", static_cast<std::int64_t>(number))
+                   : Figure(name + "_s", number);
+  };
+  return {amount("measured", value.measured),
+          amount("predicted", value.predicted),
+          amount("low", value.low),
+          amount("high", value.high),
+          {"ratio", value.ratio()},
+          {"against",
+           when(value.tolerance.has_value(), value.is_of_baseline ? "baseline" : "prediction")}};
 }
 
 }  // namespace
@@ -197,38 +200,26 @@ std::string memory_verdict_text(const Verdict& verdict) {
   return figures + interval_clause(verdict.memory_outcome(), memory, judged_size_unit(memory));
 }
 
-void write_verdict(JsonWriter& json, const Verdict& verdict) {
-  json.member("inside", verdict.is_inside());
-  write_verdict_figures(json, verdict);
-}
-
-void write_verdict_figures(JsonWriter& json, const Verdict& verdict) {
+Figures verdict_figures(const Verdict& verdict) {
   constexpr std::array kTimes = {"inside", "slower", "faster"}, kSizes = {"inside", "more", "less"};
-  if (verdict.time) {
-    json.key("time");
-    json.begin_object(JsonWriter::Layout::kOneLine);
-    json.member("outcome", kTimes[static_cast<std::size_t>(verdict.time_outcome())]);
-    write_judged_value(json, *verdict.time, false);
-    json.end_object();
-  }
-  if (!verdict.memory) return;
-  json.key("memory");
-  json.begin_object(JsonWriter::Layout::kOneLine);
-  json.member("outcome", verdict.partial_memory != PartialMemory::kNo
-                             ? "not_comparable"
-                             : kSizes[static_cast<std::size_t>(verdict.memory_outcome())]);
-  json.member("kind", kMemoryKindNames[static_cast<std::size_t>(verdict.memory_kind)]);
-  json.member("out_of_memory", verdict.out_of_memory);
-  write_judged_value(json, *verdict.memory, true);
-  json.end_object();
+  Figures figures = {{"inside", verdict.is_inside()}};
+  if (verdict.time)
+    figures.add("time",
+                Figures{{"outcome", kTimes[static_cast<std::size_t>(verdict.time_outcome())]},
+                        judged_value_figures(*verdict.time, false)});
+  if (!verdict.memory) return figures;
+  const char* const outcome = kSizes[static_cast<std::size_t>(verdict.memory_outcome())];
+  return figures.add(
+      "memory", Figures{{"outcome",
+                         verdict.partial_memory == PartialMemory::kNo ? outcome : "not_comparable"},
+                        {"kind", kMemoryKindNames[static_cast<std::size_t>(verdict.memory_kind)]},
+                        {"out_of_memory", verdict.out_of_memory},
+                        judged_value_figures(*verdict.memory, true)});
 }
 
-void write_judgement(JsonWriter& json, const Judgement& judgement) {
-  json.key("check");
-  json.begin_object();
-  json.member("passed", judgement.passes());
-  json.member("headline", judgement.headline);
-  json.end_object();
+Figures judgement_figures(const std::optional<Judgement>& judgement) {
+  if (!judgement) return {};
+  return {{"check", Figures{{"passed", judgement->passes()}, {"headline", judgement->headline}}}};
 }
 
 }  // namespace stepcast

@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "sim/base/json_writer.h"
+#include "sim/base/answer/figures.h"
 #include "sim/predict/result/step_report.h"
 
 namespace stepcast {
@@ -91,11 +91,9 @@ std::string time_verdict_text(const JudgedValue& time);
 /// Formats the memory likewise. `verdict.memory` must be set.
 std::string memory_verdict_text(const Verdict& verdict);
 
-/// Writes the members "inside", "time" and "memory" of the current JSON object.
-/// write_verdict_figures() omits the first.
-void write_verdict(JsonWriter& json, const Verdict& verdict);
-void write_verdict_figures(JsonWriter& json, const Verdict& verdict);
-/// Writes the member "check" of the current JSON object.
-void write_judgement(JsonWriter& json, const Judgement& judgement);
+/// Returns the figures "inside", "time" and "memory".
+Figures verdict_figures(const Verdict& verdict);
+/// Returns the figure "check", or nothing without --fail-if.
+Figures judgement_figures(const std::optional<Judgement>& judgement);
 
 }  // namespace stepcast

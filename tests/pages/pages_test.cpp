@@ -176,7 +176,8 @@ TEST(Pages, ATornadoEndsWhereTheTableSays) {
                                             .slow = Seconds(2.5)}},
                                 .other = -0.1,
                                 .report = predict(scenario).report};
-  const pugi::xml_document page = parsed(explain_page(scenario, explanation));
+  const pugi::xml_document page = parsed(explain_page(
+      document_of(explanation_answer(scenario, explanation), Detail::kPage), explanation));
   const auto bars = page.select_nodes("//svg/rect");
   ASSERT_EQ(bars.size(), 3U);  // the second rate has nothing to gain
   const auto width = [&](std::size_t bar) {

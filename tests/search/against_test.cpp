@@ -47,8 +47,9 @@ TEST(Against, AtEachTurningPointBothTakeAsLong) {
   // To break even, the slower scenario's price must fall by the ratio of the two times.
   EXPECT_NEAR(break_even.even_at->value() / full.topology.price_per_gpu_hour.value(),
               break_even.faster_time / break_even.slower_time, 1e-9);
-  EXPECT_EQ(found > 0, break_even_table(full, selective, break_even).find("Any one of these") !=
-                           std::string::npos);
+  EXPECT_EQ(found > 0,
+            to_text(document_of(break_even_answer(full, selective, break_even), Detail::kUsual))
+                    .find("Any one of these") != std::string::npos);
 }
 
 // The other GPU differs only in 20 % faster GEMMs, so the break-even point is that GEMM speedup.
@@ -93,7 +94,8 @@ TEST(Against, TheReplicasAndMinorOptionsFollowThePlan) {
 TEST(Against, NamesTheUnitAndAJobThatDoesNotFit) {
   Scenario images = load_scenario("resnet-50-8xv100", kShipped);
   images.topology.device.memory_capacity = Bytes(1 << 20);
-  const std::string text = break_even_table(images, images, find_break_even(images, images));
+  const std::string text = to_text(document_of(
+      break_even_answer(images, images, find_break_even(images, images)), Detail::kUsual));
   EXPECT_NE(text.find("1 T images"), std::string::npos) << text;
   EXPECT_NE(text.find(" fit"), std::string::npos) << text;
   EXPECT_THROW(find_break_even(images, load_scenario("gpt-22b-8xa100-full", kShipped)), Error);

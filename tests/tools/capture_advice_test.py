@@ -108,12 +108,13 @@ class Patches(InAFolder):
         self.answer(*capture.format("run.json").split())
         estimated = self.answer("explain", "run.json")["advice"]["edits"]
         before = {name: facts for name, facts in tree_of(self.folder).items() if name != str(self.folder)}
-        advice = self.answer("explain", "run.json", "--check")["advice"]
+        answer = self.answer("explain", "run.json", "--check")
+        advice = answer["advice"]
         self.assertLessEqual(before.items(), tree_of(self.folder).items())
         rows = advice["edits"]
         self.assertEqual({row["rule"]: row["is_gain_checked"] for row in rows},
                          dict.fromkeys(["autocast", "sdpa", "no_sync", "fused_optimizer", "compile_loss"], True),
-                         advice["warnings"])
+                         answer["warnings"])
         for key in ("is_checked", "is_computed", "patch"):
             self.assertEqual([row["rule"] for row in rows if row.get(key)], ["sdpa"])
         (number, patch), = [(number, row["patch"]) for number, row in enumerate(rows, 1) if "patch" in row]
@@ -180,15 +181,15 @@ class Patches(InAFolder):
         edited = self.folder / "run.captures/1-fused_optimizer.patch"
         edited.parent.mkdir(exist_ok=True)
         edited.write_text("--- a\n+++ mine\n")
-        advice = self.answer("explain", "run.json", "--check")["advice"]
-        (row,), (withdrawn,) = advice["edits"], advice["withdrawn"]
+        answer = self.answer("explain", "run.json", "--check")
+        (row,), (withdrawn,) = answer["advice"]["edits"], answer["advice"]["withdrawn"]
         self.assertEqual(row["change"], "fused=True for optimizer_factory's optimizer")
         self.assertEqual((row["is_gain_checked"], "patch" in row), (True, False))
         self.assertEqual((withdrawn["rule"], withdrawn["line"]), ("compile", 8))
         self.assertRegex(withdrawn["reason"], "^the edited script fails: .*no compiler, please")
         self.assertEqual({file.name: file.read_text() for file in edited.parent.glob("*.patch")},
                          {edited.name: "--- a\n+++ mine\n"})
-        self.assertIn("has not written run.captures/1-fused_optimizer.patch", advice["warnings"][-1])
+        self.assertIn("has not written run.captures/1-fused_optimizer.patch", " ".join(answer["warnings"]))
         header = json.loads(gzip.decompress((self.folder / "run.capture.gz").read_bytes()).splitlines()[1][5:])
         self.assertEqual([group["weights"] for group in header["optimizers"][0]["groups"]], [4 * 4096 ** 2, 4 * 4096])
 

@@ -102,8 +102,8 @@ class Networks(unittest.TestCase):
         self.write("graph.json", job_on_graph(8, "100 Gb/s"))
         for draws in (1, 4, 21):
             answer = self.answer("predict", "graph.json", "--jitter", "kernels=0.001%", "--draws", str(draws))
-            self.assertAlmostEqual(answer["jitter"]["p50_s"] / answer["simulated"]["step_time_s"], 1, 3)
-        self.assertGreater(answer["jitter"]["p99_s"], 1.1 * answer["simulated"]["step_time_s"])
+            self.assertAlmostEqual(answer["jitter"]["simulated"]["p50_s"] / answer["simulated"]["step_time_s"], 1, 3)
+        self.assertGreater(answer["jitter"]["simulated"]["p99_s"], 1.1 * answer["simulated"]["step_time_s"])
 
     def test_seeds_matter_only_where_a_link_of_a_graph_can_be_the_bottleneck(self) -> None:
         # A node's eight NICs send 3.2 Tb/s.

@@ -118,7 +118,7 @@ class Rl(unittest.TestCase):
     def test_the_reference_follows_adapters_and_shard_groups(self) -> None:
         self.imported(SCRIPT)
         phases = self.answer("predict run.json --lora --set rl.offload=true")["phases"]
-        times = {phase["name"]: phase["time_s"] for phase in phases}
+        times = {phase["name"]: phase["simulated"]["time_s"] for phase in phases}
         self.assertEqual(times["reference"], times["log_probs"])
         # Each of 2 ranks holds half of the 16-bit weights.
         self.assertEqual(self.answer("predict run.json --set plan.shard_group=2")["host_memory_bytes"], 1_543_714_304)
@@ -301,7 +301,8 @@ class Rl(unittest.TestCase):
             self.imported(script, "--log run.log")
             phase = self.answer("predict run.json --measured run.json")["phases"][1]
             # One run with the same settings has the weight 0.95.
-            self.assertAlmostEqual(phase["expected_time_s"], generation**0.95 * phase["time_s"]**0.05, delta=0.1)
+            self.assertAlmostEqual(phase["expected_time_s"], generation**0.95 * phase["simulated"]["time_s"]**0.05,
+                                   delta=0.1)
 
     def test_a_log_that_validates_at_every_step_gives_only_its_lengths(self) -> None:
         steps = made_up_log(generation=60).replace("\n", " - timing_s/testing:30\n")
@@ -312,9 +313,9 @@ class Rl(unittest.TestCase):
     def test_the_longest_response_follows_the_mean(self) -> None:
         self.imported(SCRIPT.replace("2048", "16384"), "--mean-length 700")
         answer = self.answer("predict run.json --set rl.response_lengths.longest=1500")
-        self.assertLess(answer["other_lengths"][0]["expected_step_time_s"], answer["step_time_s"])
+        self.assertLess(answer["other_lengths"][0]["expected_step_time_s"], answer["simulated"]["step_time_s"])
         stale = self.answer("predict run.json --set rl.response_lengths.longest=600")
-        self.assertGreater(stale["step_time_s"], answer["step_time_s"])
+        self.assertGreater(stale["simulated"]["step_time_s"], answer["simulated"]["step_time_s"])
         self.assertIn("impossible_lengths", str(stale))
 
     def test_an_engine_uses_its_links_to_all_peers_of_a_mesh(self) -> None:
@@ -573,7 +574,7 @@ class Rl(unittest.TestCase):
             self.imported(script, "--mean-length 600")
             again = self.answer("predict run.json --set rl.prompt_lengths.mean=200")
             self.assertEqual(again["engines"], found["engines"])
-            self.assertAlmostEqual(again["step_time_s"] / found["step_time_s"], 1, delta=0.02)
+            self.assertAlmostEqual(again["simulated"]["step_time_s"] / found["simulated"]["step_time_s"], 1, delta=0.02)
 
     def test_an_export_has_the_settings_and_units_of_verl(self) -> None:
         common = "rl.minibatches=4 rl.token_budget=12288 rl.generation.tp=2 rl.generation.cuda_graphs=false"

@@ -7,7 +7,7 @@
 #include <map>
 
 #include "sim/apps/fit/validation/validate.h"
-#include "sim/apps/fit/validation/validation_text.h"
+#include "sim/apps/fit/validation/validation_answer.h"
 #include "sim/stepcast.h"
 #include "tests/support/scratch_folder.h"
 
@@ -21,7 +21,7 @@ Validation validate_all(const std::string& name, std::vector<std::string> by) {
   ValidateOptions options;
   options.by = std::move(by);
   Validation validation = validate(kFolder + name, kShipped, options);
-  std::cout << to_table(validation, true);
+  std::cout << to_text(validation_answer(validation).document(Detail::kVerbose));
   for (const RowAnswer& row : validation.answers) EXPECT_EQ(row.skipped, "") << row.id;
   return validation;
 }
@@ -136,7 +136,7 @@ TEST(Published, ThroughputsAndTheirScaling) {
 /// published_gemm.csv: products that the shipped profiles were not fitted to, eight of each GPU.
 TEST(PublishedProducts, ShippedProfilesAreWithinTheirBars) {
   const Validation products = validate(kFolder + "published_gemm.csv", kShipped);
-  std::cout << to_table(products, true);
+  std::cout << to_text(validation_answer(products).document(Detail::kVerbose));
   EXPECT_EQ(products.coverage, 1);
   EXPECT_LT(products.error.median_abs, 0.05);
   EXPECT_LT(products.error.mean_abs, 0.08);

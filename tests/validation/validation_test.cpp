@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "sim/apps/fit/validation/validation_text.h"
+#include "sim/apps/fit/validation/validation_answer.h"
 #include "sim/base/json_fields.h"
 
 namespace stepcast {
@@ -99,7 +99,7 @@ TEST(ValidationJson, HasEveryPromisedKeyAndNullForAbsentFigures) {
   died.fit = "does not fit";
   const Validation v =
       sum_up("step_times", {timed("a", 10, 11), died, skipped("c", "no \"stack\"")}, kByFramework);
-  const JsonValue root = parse_json(to_json(v), "out").root();
+  const JsonValue root = parse_json(to_json(validation_answer(v)), "out").root();
   for (const char* key : {"kind", "rows", "predicted", "coverage", "skipped", "error", "ranking",
                           "oom", "memory", "interval_coverage", "groups", "results"})
     EXPECT_TRUE(root.member(key).has_value()) << key;
@@ -113,7 +113,8 @@ TEST(ValidationJson, HasEveryPromisedKeyAndNullForAbsentFigures) {
 TEST(ValidationJson, FiguresOfNoRowsAreNull) {
   RowAnswer died;
   died.id = "a";
-  const JsonValue root = parse_json(to_json(sum_up("t", {died}, {})), "out").root();
+  const JsonValue root =
+      parse_json(to_json(validation_answer(sum_up("t", {died}, {}))), "out").root();
   EXPECT_EQ(root.member("error")->member("rows")->as_number(), 0);
   for (const char* summary : {"error", "memory"})
     for (const char* figure : {"median_abs", "bias"})
@@ -122,19 +123,23 @@ TEST(ValidationJson, FiguresOfNoRowsAreNull) {
   EXPECT_FALSE(root.member("interval_coverage")->is_number());
 }
 
+std::string summary_text(const Validation& v) {
+  return to_text(document_of(validation_answer(v), Detail::kUsual));
+}
+
 TEST(ValidationTable, TellsRowsFromRowsWithATime) {
   RowAnswer died;
   died.id = "b";
-  const std::string text = to_table(sum_up("t", {timed("a", 10, 11), died}, {}));
+  const std::string text = summary_text(sum_up("t", {timed("a", 10, 11), died}, {}));
   EXPECT_NE(text.find("     2      1    10.0 %"), std::string::npos) << text;
-  const std::string nothing = to_table(sum_up("t", {died}, {}));
+  const std::string nothing = summary_text(sum_up("t", {died}, {}));
   EXPECT_NE(nothing.find("     1      0         -"), std::string::npos) << nothing;
   EXPECT_EQ(nothing.find('%', nothing.find("all ")), std::string::npos) << nothing;
 }
 
 TEST(ValidationTable, CountsSkippedRowsByReason) {
   const Validation v = sum_up("t", {skipped("a", "x"), skipped("b", "x"), skipped("c", "y")}, {});
-  const std::string text = to_table(v);
+  const std::string text = summary_text(v);
   EXPECT_NE(text.find("     2  x\n"), std::string::npos);
   EXPECT_NE(text.find("     1  y\n"), std::string::npos);
 }

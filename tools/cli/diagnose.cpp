@@ -12,8 +12,10 @@
 #include "sim/base/output/output_path.h"
 #include "sim/base/plain_text.h"
 #include "sim/predict/load/load_scenario.h"
+#include "sim/report/weak_grounds.h"
 #include "sim/scenario/written_out.h"
 #include "tools/cli/commands.h"
+#include "tools/cli/common/answer.h"
 #include "tools/cli/common/gpus_option.h"
 #include "tools/cli/common/modes.h"
 #include "tools/cli/common/progress.h"
@@ -23,14 +25,13 @@
 namespace stepcast::cli {
 namespace {
 
-struct DiagnoseArguments {
+struct DiagnoseArguments : FormatArguments {
   std::vector<std::string> traces;
   ScenarioArguments job;
   Changes changes;  ///< what `job` changes in `scenario`
-  std::string scenario, topology, page, points_file, profile_file, stack_file;
+  std::string scenario, topology, points_file, profile_file, stack_file;
   std::int64_t rank = -1, steps = 0;
   VerdictArguments verdict;
-  bool json = false;
 };
 
 TracedRun read_run(const DiagnoseArguments& arguments, Activity& activity) {
@@ -139,7 +140,8 @@ void resolve_traced_job(DiagnoseArguments& arguments, const Options& options) {
   const char* const of_cluster =
       arguments.topology.empty() ? "" : "--topology --gpus --nodes --gpus-per-node --network";
   for (const Option& option : options.all())
-    if (option.given && (!option.group.empty() || option.names == "--write-stack") &&
+    if (option.given && option.group != kOutputGroup &&
+        (!option.group.empty() || option.names == "--write-stack") &&
         !is_listed(option.long_name(), of_cluster))
       throw Error(ErrorKind::kUsage,
                   option.long_name() + " requires --scenario, or --model and --topology",
@@ -209,8 +211,10 @@ int diagnose_command(const DiagnoseArguments& arguments) {
     if (scenario) scenario->device_profile = profile;
   }
   if (!arguments.stack_file.empty()) write_stack(arguments, run, *scenario, find_library());
-  if (!arguments.page.empty()) write_output(arguments.page, diagnosis_page(diagnosis));
-  print(arguments.json ? diagnosis_json(diagnosis) : diagnosis_text(diagnosis));
+  Answer answer = diagnosis_answer(diagnosis);
+  if (prediction) answer.figures.add({noted(notes_of(*scenario, prediction->report))});
+  answer.page = [&](const Document& document) { return diagnosis_page(document, diagnosis); };
+  print_answer(answer, arguments);
   return exit_code_of(diagnosis.judgement);
 }
 
@@ -236,9 +240,7 @@ void add_diagnose(Options& options, std::function<int()>& run) {
       .add("--steps", arguments->steps,
            "the training steps in each trace (default: its ProfilerStep annotations)")
       .between(1, 1 << 24);
-  options.add("--json", arguments->json, "print JSON instead of the tables");
-  options.add("--report", arguments->page, "write a self-contained HTML report with charts")
-      .writes_file();
+  arguments->declare_format(options);
   options
       .add("--write-points", arguments->points_file,
            "write the kernel times as points, for a device profile or profile --anchors")

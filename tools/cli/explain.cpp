@@ -34,22 +34,22 @@ int compare_with(const Scenario& scenario, const ExplainArguments& arguments) {
     Activity activity("searching for break-even points");
     result = find_break_even(scenario, other);
   }
-  print(arguments.json ? break_even_json(scenario, other, result)
-                       : break_even_table(scenario, other, result));
+  print_answer(break_even_answer(scenario, other, result), arguments);
   return 0;
 }
 
 constexpr Mode kBottlenecks = {
     .name = "the bottlenecks",
-    .reads = {kScenarioFlags, "--json --verbose --report --tokens"},
+    .reads = {kScenarioFlags, "--json --verbose --report --csv --tokens"},
     .unused_job_flags = "--price --samples --epochs --tokens --allowance"};
 constexpr Mode kScriptEdits = {
     .name = "the edits of a captured script",
-    .reads = {kScenarioFlags, "--json --verbose --report --tokens --check"}};
-constexpr Mode kTwoScenarios = {.name = "a comparison of two scenarios",
-                                .reads = {kScenarioFlags, "--json --against --tokens"},
-                                .unused_job_flags = "--samples --epochs --tokens --allowance",
-                                .advice = "remove --against"};
+    .reads = {kScenarioFlags, "--json --verbose --report --csv --tokens --check"}};
+constexpr Mode kTwoScenarios = {
+    .name = "a comparison of two scenarios",
+    .reads = {kScenarioFlags, "--json --verbose --report --csv --against --tokens"},
+    .unused_job_flags = "--samples --epochs --tokens --allowance",
+    .advice = "remove --against"};
 
 Explanation explain_with_progress(const Scenario& scenario, bool checks, const Library& library) {
   // With --check, the script is captured again. That prints its own progress, so no progress
@@ -95,11 +95,15 @@ int explain_command(const ExplainArguments& arguments, const Options& options) {
   if (scenario.recorded)
     scenario.run.tokens = arguments.scenario.tokens().value_or(scenario.run.tokens);
   const Explanation explanation = explain_with_progress(scenario, arguments.checks, library);
-  if (!arguments.page.empty()) write_output(arguments.page, explain_page(scenario, explanation));
-  if (arguments.json) return print(explanation_json(scenario, explanation)), 0;
-  Document document = explanation_document(scenario, explanation, arguments.detail());
-  add_step_after_explanation(document, scenario, explanation, options);
-  print(answer_text(document, source.notes));
+  Answer answer = explanation_answer(scenario, explanation);
+  answer.page = [&](const Document& document) { return explain_page(document, explanation); };
+  answer.document = [&, explained = answer.document](Detail detail) {
+    Document document = explained(detail);
+    if (detail != Detail::kPage)
+      add_step_after_explanation(document, scenario, explanation, options);
+    return document;
+  };
+  print_answer(answer, arguments);
   return 0;
 }
 

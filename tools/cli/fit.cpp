@@ -4,12 +4,9 @@
 #include <filesystem>
 #include <memory>
 
-#include "sim/apps/fit/calibration/shipped/constants_fit.h"
-#include "sim/apps/fit/calibration/shipped/evidence_fit.h"
-#include "sim/apps/fit/calibration/shipped/operators_fit.h"
-#include "sim/apps/fit/calibration/shipped/profiles_fit.h"
+#include "sim/apps/fit/calibration/shipped/refits.h"
 #include "sim/apps/fit/validation/scenario_folder.h"
-#include "sim/apps/fit/validation/validation_text.h"
+#include "sim/apps/fit/validation/validation_answer.h"
 #include "sim/apps/judge/runs/measurements.h"
 #include "sim/apps/rl/rl_tables/rl_fit.h"
 #include "sim/base/input_guard.h"
@@ -17,6 +14,7 @@
 #include "sim/base/output/output_path.h"
 #include "sim/base/plain_text.h"
 #include "tools/cli/commands.h"
+#include "tools/cli/common/answer.h"
 #include "tools/cli/common/modes.h"
 #include "tools/cli/common/progress.h"
 #include "tools/cli/common/scenario_arguments.h"
@@ -25,11 +23,11 @@
 namespace stepcast::cli {
 namespace {
 
-struct FitArguments {
+struct FitArguments : FormatArguments {
   std::vector<std::string> inputs;  ///< a table, or scenarios and folders of them
   std::string output, template_file, evidence, first_errors;
   std::vector<std::string> where;
-  bool json = false, kernels = false, operators = false, rl = false, write = false;
+  bool kernels = false, operators = false, rl = false, write = false;
   std::vector<std::string> only;
   ConstantsOptions constants;
   FitOptions options;
@@ -144,9 +142,14 @@ int refit_library(FitArguments& arguments) {
     };
     held_out = fit_constants(arguments.inputs, library, constants, edit);
   }
-  if (!arguments.json)
-    for (const Note& note : held_out.notes) print(note.text + "\n");
-  print(arguments.json ? to_json(held_out) : to_table(held_out));
+  Answer answer = validation_answer(held_out);
+  answer.document = [&, table = answer.document](Detail detail) {
+    Document document = table(detail);
+    document.open_with(note_texts(held_out.notes));
+    for (const Note& note : held_out.notes) document.explains(note.code);
+    return document;
+  };
+  print_answer(answer, arguments, {.is_long_work = true, .is_whole = true});
   if (arguments.write)
     for (const std::string& file : edit.write()) name_output(file);
   return 0;
@@ -241,11 +244,12 @@ int fit_rl(const FitArguments& arguments) {
 /// Returns the flags that the parser accepts, but the chosen kind of fit does not read.
 std::string_view unread_fit_flags(const FitArguments& arguments) {
   if (!arguments.template_file.empty())
-    return "--stack --framework --where --parameters --leave-out --workers --output --write --json";
+    return "--stack --framework --where --parameters --leave-out --workers --output --write --json "
+           "--verbose --report --csv";
   if (arguments.rl)
     return "--framework --where --parameters --leave-out --workers --write --constants --kernels "
-           "--operators --evidence";
-  if (!arguments.evidence.empty()) return "--framework --write";
+           "--operators --evidence --verbose --report --csv";
+  if (!arguments.evidence.empty()) return "--framework --write --verbose --report --csv";
   return arguments.kernels || arguments.operators ? "--framework --workers" : "";
 }
 
@@ -282,12 +286,8 @@ int fit_command(FitArguments& arguments, const Options& options) {
                                            name_for_contents(arguments.output))
                         : fit_stack(arguments.inputs.front(), library, arguments.options);
   }
-  for (const Note& warning : fit.warnings)
-    std::fprintf(stderr, "%s: warning: %s\n", arguments.inputs.front().c_str(),
-                 warning.text.c_str());
-  for (const Note& note : fit.notes)
-    std::fprintf(stderr, "%s: %s\n", arguments.inputs.front().c_str(), note.text.c_str());
-  print(arguments.json ? to_json(fit) : to_table(fit));
+  print_file_notes(arguments.inputs.front(), fit.warnings, fit.notes);
+  print_answer(fit_answer(fit), arguments, {.is_long_work = true, .is_whole = true});
   if (!arguments.output.empty()) write_fit(arguments, library, std::move(fit));
   return 0;
 }
@@ -346,7 +346,7 @@ void add_fit(Options& options, std::function<int()>& run) {
       .excludes(stack)
       .excludes(profile)
       .needs(ledger);
-  options.add("--json", arguments->json, "print JSON instead of the table");
+  arguments->declare_format(options);
   run = [arguments, &options] { return fit_command(*arguments, options); };
 }
 

@@ -1,5 +1,6 @@
 #include <memory>
 
+#include "sim/apps/html/pages/rl_page.h"
 #include "sim/apps/judge/runs/judged_runs.h"
 #include "sim/apps/rl/rl/rl_report.h"
 #include "sim/report/report_document.h"
@@ -47,12 +48,11 @@ int memory_command(const MemoryArguments& arguments, const Options& options) {
   if (workload.kind() == WorkloadKind::kRl) {  // Its report has the memory of each phase.
     const RlScenario scenario = with_tokens(workload, arguments.scenario.tokens()).rl();
     const RlPrediction prediction = predict_rl_with_progress(scenario);
-    print(arguments.json
-              ? rl_json(scenario, prediction)
-              : answer_text(
-                    with_next_command(rl_memory_document(scenario, prediction, arguments.detail()),
-                                      job_command("search", options, false), options),
-                    workload.source().notes));
+    const auto document = [&](Detail detail) {
+      return with_next_command(rl_memory_document(scenario, prediction, detail),
+                               job_command("search", options, false), options);
+    };
+    print_answer(rl_answer(scenario, prediction, document), arguments);
     return 0;
   }
   Scenario scenario = workload.scenario();

@@ -157,7 +157,7 @@ std::optional<Prediction>& latest_prediction() {
 
 constexpr Mode kRlStep = {
     .name = "an RL step",
-    .reads = {kScenarioFlags, "--json --verbose --report --tokens --ignore-memory",
+    .reads = {kScenarioFlags, "--json --verbose --report --csv --tokens --ignore-memory",
               "--output --launch --slurm --checkpoint --dataset --steps --fail-if --tolerance"},
     .advice = "--report shows its phases",
     .rejection = ErrorKind::kUnsupported};
@@ -243,24 +243,19 @@ int predict_step(const PredictArguments& arguments, const Workload& workload,
                       : "";
   if (!remark.empty()) more.emplace_back("snapshot", remark);
   Answer answer = prediction_answer(scenario, prediction, slow.options, more, shown);
-  answer.figures.add({written([&](JsonWriter& json) {
-                        json.begin_object();
-                        write_uneven_steps(json, asked, uneven);
-                        write_assessments(json, runs);
-                        json.end_object();
-                      }),
+  answer.figures.add({uneven_steps_figures(asked, uneven),
+                      assessment_figures(runs),
                       {"faster_plan", gap ? plan_gap_figures(*gap) : Datum()}});
   if (!remark.empty())
     answer.figures.notes.push_back(source_note("snapshot", remark, {{"file", source.name()}}));
   answer.document = [&, of_step = answer.document](Detail detail) {
     Document document = of_step(detail);
-    if (detail != Detail::kPage)
-      add_step_ending(document, arguments, scenario, report, shown, flags,
-                      source.has_searched_plan);
+    if (detail == Detail::kPage) return document;
+    if (shown.empty() && arguments.verdict.is_given())
+      document.open_with({runs.front().judgement->headline});
+    add_step_ending(document, arguments, scenario, report, shown, flags, source.has_searched_plan);
     return document;
   };
-  if (!arguments.json && shown.empty() && arguments.verdict.is_given())
-    print(wrap_text(runs.front().judgement->headline, 0));
   print_answer(answer, arguments);
   if (!outputs.output.empty()) warn_if_failure_is_not_saved(runs, scenario.published);
   outputs.save(job, launch);
@@ -277,22 +272,17 @@ int predict_rl_step(const PredictArguments& arguments, const Workload& workload,
       arguments.verdict.checked(workload.source().measured.get(), workload.source().notes.all());
   const RlPrediction prediction = predict_rl_with_progress(scenario);
   if (!arguments.ignore_memory) require_fit(scenario, prediction.memory);
-  if (!arguments.page.empty())
-    write_output(arguments.page,
-                 rl_page(rl_document(scenario, prediction, Detail::kPage), scenario, prediction));
-  if (arguments.json) {
-    print(rl_json(scenario, prediction, {},
-                  [&](JsonWriter& json) { write_assessments(json, runs); }));
-  } else {
-    Document document = rl_document(scenario, prediction, arguments.detail());
+  Answer answer = rl_answer(scenario, prediction, [&](Detail detail) {
+    Document document = rl_document(scenario, prediction, detail);
+    if (detail == Detail::kPage) return document;
+    if (flags.is_given("--measured") || arguments.verdict.is_given())
+      document.open_with(verdict_sentences(runs, detail));
     add_next_command(document, "Find faster settings", job_command("search", flags, false),
                      more_of_a_step());
-    std::string verdicts;
-    if (flags.is_given("--measured") || arguments.verdict.is_given())
-      for (const std::string& sentence : verdict_sentences(runs, arguments.detail()))
-        verdicts += wrap_text(sentence, 0);
-    print(verdicts + answer_text(document, workload.source().notes));
-  }
+    return document;
+  });
+  answer.figures.add({assessment_figures(runs)});
+  print_answer(answer, arguments);
   const int code = exit_code_of(runs);
   outputs_after_check(arguments, code).save(job, launch);
   return code;

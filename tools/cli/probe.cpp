@@ -4,19 +4,18 @@
 #include <filesystem>
 #include <memory>
 
-#include "sim/apps/judge/probe/capture_probe.h"
 #include "sim/apps/judge/probe/probe_folder.h"
 #include "sim/apps/judge/probe/probe_text.h"
 #include "sim/base/file_io.h"
 #include "sim/base/input_guard.h"
 #include "sim/base/plain_text.h"
 #include "sim/predict/load/load_capture.h"
-#include "sim/report/evidence_report.h"
 #include "sim/scenario/written_out.h"
 #include "sim/workload/recorded_step.h"
 #include "tools/cli/capture/recipes.h"
 #include "tools/cli/capture/user_command.h"
 #include "tools/cli/commands.h"
+#include "tools/cli/common/answer.h"
 #include "tools/cli/common/gpus_option.h"
 #include "tools/cli/common/modes.h"
 #include "tools/cli/common/progress.h"
@@ -25,11 +24,10 @@
 namespace stepcast::cli {
 namespace {
 
-struct ProbeArguments {
+struct ProbeArguments : FormatArguments {
   ScenarioArguments job;
   std::string folder;
   std::int64_t gpus = 0;  // the number of GPUs available for the probe runs; 0 means one node
-  bool json = false;
 };
 
 /// Throws if `folder` already contains one of `files` with different contents, left by an earlier
@@ -111,8 +109,7 @@ int probe_command(const ProbeArguments& arguments) {
                       std::to_string(target.topology.node.gpus));
     write_probe_files(arguments.folder,
                       capture_probe_files(target, text, context_of_capture(target), gpus));
-    print(arguments.json ? capture_probe_json(gpus)
-                         : capture_probe_table(target, gpus, arguments.folder));
+    print_answer(capture_probe_answer(target, gpus, arguments.folder), arguments);
     return 0;
   }
   ProbePlan plan;
@@ -121,9 +118,7 @@ int probe_command(const ProbeArguments& arguments) {
     plan = plan_probes(std::move(text), std::move(target), gpus, library);
   }
   write_probe_files(arguments.folder, probe_files(plan));
-  print(arguments.json ? probe_plan_json(plan) : probe_plan_table(plan, arguments.folder));
-  if (!arguments.json && arguments.job.has_measured())
-    print(own_runs_paragraph(plan.target) + "\n");
+  print_answer(probe_plan_answer(plan, arguments.folder), arguments);
   return 0;
 }
 
@@ -142,7 +137,7 @@ void add_probe(Options& options, std::function<int()>& run) {
       .writes_folder()
       .required();
   arguments->job.declare_measured(options);
-  options.add("--json", arguments->json, "print JSON instead of the table");
+  arguments->declare_format(options);
   options.introduce("", "--output --probe-gpus --model --topology --set --measured --json");
   run = [arguments, &options] {
     warn_of_flags(kWholeRunFlags, "the probes", options);

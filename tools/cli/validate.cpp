@@ -1,14 +1,14 @@
 #include "sim/apps/fit/validation/validate.h"
 
 #include <algorithm>
-#include <cstdio>
 #include <filesystem>
 #include <memory>
 
 #include "sim/apps/fit/validation/scenario_folder.h"
 #include "sim/apps/fit/validation/tables/row_library.h"
-#include "sim/apps/fit/validation/validation_text.h"
-#include "sim/apps/html/pages/verdict_page.h"
+#include "sim/apps/fit/validation/validation_answer.h"
+#include "sim/apps/html/pages/document_page.h"
+#include "sim/apps/html/pages/run_chart.h"
 #include "sim/apps/judge/runs/measurements.h"
 #include "sim/apps/judge/verdict/assessment_report.h"
 #include "sim/apps/rl/rl_tables/rl_validation.h"
@@ -22,6 +22,7 @@
 #include "tools/cli/common/answer.h"
 #include "tools/cli/common/memory_fit.h"
 #include "tools/cli/common/modes.h"
+#include "tools/cli/common/output.h"
 #include "tools/cli/common/output_arguments.h"
 #include "tools/cli/common/progress.h"
 #include "tools/cli/common/scenario_arguments.h"
@@ -30,14 +31,11 @@
 namespace stepcast::cli {
 namespace {
 
-struct ValidateArguments {
+struct ValidateArguments : FormatArguments {
   std::string ledger;
   std::string scenarios;
   ScenarioArguments job;
-  bool json = false;
   bool rows = false;
-  bool verbose = false;
-  std::string page;
   VerdictArguments verdict;
   ValidateOptions options;
 };
@@ -48,7 +46,10 @@ void warn_of_empty_labels(const Validation& validation, const std::vector<std::s
     const bool grouped = std::any_of(
         validation.groups.begin(), validation.groups.end(),
         [&](const GroupSummary& group) { return group.by == label && !group.name.empty(); });
-    if (!grouped) std::fprintf(stderr, "--by %s: no predicted row has this label\n", label.c_str());
+    if (!grouped)
+      print_note(
+          warning_note("unknown_label", "--by " + label + ": no predicted row has this label"),
+          NoteLayout::kOneLine);
   }
 }
 
@@ -66,7 +67,7 @@ void warn_of_mistakes(const Validation& validation, const std::string& file) {
   for (const RowAnswer& row : validation.answers)
     if (validation.kind == "scenarios" ? row.faulty_file.starts_with(file)
                                        : row.faulty_file == file)
-      std::fprintf(stderr, "left out: %s\n", row.skipped.c_str());
+      print_note(omission_note("unreadable_row", row.skipped, {{"id", row.id}}));
 }
 
 /// Adds a first member to a scenario, which shows later that the user has not edited the file.
@@ -157,7 +158,8 @@ Judgement judgement_of_rows(const Validation& validation, const Acceptance& acce
 void require_run_of_flags(const ScenarioArguments& job, const Options& options) {
   if (job.has_measured()) return;
   for (const Option& option : options.all())
-    if (option.given && !option.group.empty() && option.names != "--stack")
+    if (option.given && !option.group.empty() && option.group != kOutputGroup &&
+        option.names != "--stack")
       throw Error(ErrorKind::kUsage,
                   option.long_name() +
                       " requires --measured, with the job's log or a step time such as 2.4s; "
@@ -194,10 +196,6 @@ int validate_command(ValidateArguments& arguments, const Options& options) {
           ? arguments.verdict.assessed(source.measured.get(), library, source.notes.all())
           : std::vector<Assessment>();
   add_what_is_better(runs, source.notes);
-  if (runs.empty() && !arguments.page.empty())
-    throw Error(ErrorKind::kUsage,
-                "--report charts the run of one scenario; name a scenario that has measured "
-                "figures, or add --measured");
   Validation validation;
   if (source.measured && arguments.job.has_measured()) {
     validation = validation_of_runs(*source.measured, arguments.options);
@@ -213,31 +211,32 @@ int validate_command(ValidateArguments& arguments, const Options& options) {
     warn_of_flags("--by", "a verdict without --rows", options);
   else if (options.is_given("--by"))
     warn_of_empty_labels(validation, arguments.options.by);
-  for (const Note& warning : validation.warnings)
-    std::fprintf(stderr, "%s: warning: %s\n", arguments.ledger.c_str(), warning.text.c_str());
-  for (const Note& note : validation.notes)
-    std::fprintf(stderr, "%s: %s\n", arguments.ledger.c_str(), note.text.c_str());
+  print_file_notes(arguments.ledger, validation.warnings, validation.notes);
   if (!arguments.ledger.empty()) warn_of_mistakes(validation, arguments.ledger);
   std::optional<Judgement> judgement = runs.empty() ? std::nullopt : runs.front().judgement;
   if (runs.empty() && arguments.verdict.is_given() && validation.predicted > 0)
     judgement = judgement_of_rows(validation, arguments.verdict.acceptance());
   if (!arguments.scenarios.empty()) write_scenarios(arguments, validation);
-  if (!arguments.page.empty())
-    write_output(arguments.page, verdict_page(runs, source.notes.warnings()));
-  if (arguments.json)
-    print(to_json(validation, [&](JsonWriter& json) {
-      if (runs.empty() && judgement) write_judgement(json, *judgement);
-      write_assessments(json, runs);
-    }));
-  else if (shows_table)
-    print((judgement ? wrap_text(judgement->headline, 0) + "\n" : "") +
-          to_table(validation, arguments.rows || arguments.verbose));
-  else
-    print(answer_text(verdict_document(runs, arguments.verbose ? Detail::kVerbose : Detail::kUsual),
-                      source.notes));
+  Answer answer = validation_answer(validation, arguments.rows);
+  answer.figures.add({judgement_figures(judgement), assessment_figures(runs)});
+  answer.document = [&, table = answer.document](Detail detail) {
+    if (!runs.empty() && (!shows_table || detail == Detail::kPage))
+      return verdict_document(runs, detail);
+    Document document = table(detail);
+    if (judgement) document.open_with({judgement->headline, ""});
+    return document;
+  };
+  const auto chart = [&](Page& page) {
+    add_run_chart(page, *runs.front().run, runs.front().history);
+  };
+  answer.page = [&](const Document& document) {
+    return document_page(document, {{"steps", chart}});
+  };
+  print_answer(answer, arguments, {.is_whole = shows_table});
+  const int code = runs.empty() ? exit_code_of(judgement) : exit_code_of(runs);
   publish_outputs();
   require_predictions(arguments.ledger, validation);
-  return runs.empty() ? exit_code_of(judgement) : exit_code_of(runs);
+  return code;
 }
 
 }  // namespace
@@ -251,10 +250,7 @@ void add_validate(Options& options, std::function<int()>& run) {
   arguments->job.declare_plan(options);
   arguments->job.declare_measured(options);
   arguments->verdict.declare(options);
-  options.add("--verbose", arguments->verbose, "list every run and every cause");
-  options.add("--report", arguments->page, "write a self-contained HTML page that charts the run")
-      .writes_file();
-  options.add("--json", arguments->json, "print JSON instead of the table");
+  arguments->declare_format(options);
   options.add("--rows", arguments->rows, "also print a line for each row");
   options.add("--by", arguments->options.by, "labels to group by, such as framework,kind")
       .separated_by(',');

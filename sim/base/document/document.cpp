@@ -93,6 +93,14 @@ void Document::remove_ending() {
   needs_.resize(blocks_.size());
 }
 
+void Document::open_with(const std::vector<std::string>& sentences) {
+  for (std::ptrdiff_t at = 0; const std::string& sentence : sentences)
+    blocks_.emplace(blocks_.begin() + at++, Title{sentence});
+  needs_.insert(needs_.begin(), sentences.size(), Need::kEssential);
+  for (std::size_t* const index : {&warnings_at_, &ending_at_})
+    if (*index != SIZE_MAX) *index += sentences.size();
+}
+
 std::string to_text(const Document::Block& block, std::size_t margin) {
   return std::visit(BlockText{margin}, block);
 }

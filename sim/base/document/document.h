@@ -147,6 +147,8 @@ class Document {
     gap();
   }
   void remove_ending();
+  /// Inserts `sentences` before the title, such as the result of a check.
+  void open_with(const std::vector<std::string>& sentences);
   /// Adds the warnings about a command's inputs, but only to an HTML page. In a terminal, they are
   /// printed to stderr instead.
   void input_warnings(const std::vector<Note>& warnings) {

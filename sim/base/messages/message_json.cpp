@@ -1,7 +1,13 @@
 #include "sim/base/messages/message_json.h"
 
+#include <algorithm>
+
+#include "sim/base/json_document.h"
+
 namespace stepcast {
 namespace {
+
+constexpr std::string_view kNoteKindNames[] = {"assumption", "source", "warning"};
 
 Figures field_figures(const MessageFields& fields) {
   Figures figures;
@@ -12,12 +18,21 @@ Figures field_figures(const MessageFields& fields) {
 }  // namespace
 
 Figures note_figures(const Note& note) {
-  constexpr std::string_view kKindNames[] = {"assumption", "source", "warning"};
-  return {{"kind", kKindNames[static_cast<std::size_t>(note.kind)]},
+  return {{"kind", kNoteKindNames[static_cast<std::size_t>(note.kind)]},
           {"code", note.code},
           {"text", note.text},
           {"fields", field_figures(note.fields)},
           {"option", note.option}};
+}
+
+Note read_note(const JsonValue& figures) {
+  const auto text = [&](std::string_view key) { return *figures.member(key)->as_string(); };
+  const auto kind = std::ranges::find(kNoteKindNames, text("kind")) - kNoteKindNames;
+  Note note{static_cast<Note::Kind>(kind), text("code"), text("text"), {}, text("option")};
+  const JsonValue fields = *figures.member("fields");
+  for (const std::string& name : fields.keys())
+    note.fields.push_back({name, *fields.member(name)->as_string()});
+  return note;
 }
 
 Figures remedy_figures(const ProblemRemedy& remedy) {

@@ -12,6 +12,8 @@
 namespace stepcast {
 
 Figures note_figures(const Note& note);
+/// Reads what note_figures() has written in another process of this program.
+Note read_note(const JsonValue& figures);
 Figures problem_figures(const Problem& problem);
 Figures remedy_figures(const ProblemRemedy& remedy);
 

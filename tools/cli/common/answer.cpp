@@ -85,6 +85,13 @@ void print_answer(const Answer& answer, const FormatArguments& formats, const Pr
   if (how.is_long_work) write_answer_files(answer, formats);
 }
 
+void print_file_notes(const std::string& file, std::span<const Note> warnings,
+                      std::span<const Note> notes) {
+  for (const Note& note : warnings)
+    print_note(prefixed_note(file + ": warning: ", note), NoteLayout::kOneLine);
+  for (const Note& note : notes) print_note(note_about_file(file, note), NoteLayout::kOneLine);
+}
+
 std::string pasteable(const std::string& text) {
   const bool is_plain = !text.empty() && std::ranges::all_of(text, [](unsigned char letter) {
     return std::isalnum(letter) != 0 ||

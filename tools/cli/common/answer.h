@@ -2,6 +2,7 @@
 // command.
 #pragma once
 
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -37,6 +38,11 @@ struct Printing {
 /// Prints `answer` as text or JSON, and writes it as a page and as CSV, as `formats` asks. The
 /// warnings that the command prints with print_note() are part of every format.
 void print_answer(const Answer& answer, const FormatArguments& formats, const Printing& how = {});
+
+/// Prints the `warnings` and other `notes` about a table of measurements, after the name of its
+/// `file`.
+void print_file_notes(const std::string& file, std::span<const Note> warnings,
+                      std::span<const Note> notes);
 
 /// Quotes `text`, if necessary, so that a shell reads it as a single argument.
 std::string pasteable(const std::string& text);

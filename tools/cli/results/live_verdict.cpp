@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "sim/apps/judge/verdict/assessment_report.h"
+#include "sim/base/messages/message_json.h"
 #include "sim/base/printed.h"
 
 namespace stepcast {
@@ -64,7 +65,7 @@ Document live_verdict_document(const LiveRun& run, Detail detail) {
 
 void write_live_verdict(JsonWriter& json, const LiveRun& run) {
   if (run.assessments.empty()) return json.member("no_verdict", run.no_verdict);
-  write_assessments(json, run.assessments);
+  write_members(json, assessment_figures(run.assessments));
   json.key("rank_times");
   json.begin_array();
   for (const RankTimeSplit& rank : run.assessments.front().run->split.ranks) {

@@ -8,6 +8,7 @@
 #include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
 #include "tools/cli/commands.h"
+#include "tools/cli/common/answer.h"
 #include "tools/cli/common/progress.h"
 #include "tools/cli/search/arguments.h"
 
@@ -83,15 +84,17 @@ int search_rl_settings(const SearchArguments& arguments, const Library& library)
   const Changes settings = changes_to(choices[recommended].scenario);
   const RlScenario best = workload.with(settings).rl();
   const RlPrediction prediction = predict_rl(best);
-  const auto document = [&](Detail detail) {
+  Answer answer = rl_answer(best, prediction, [&](Detail detail) {
     return rl_search_document(asked, choices, best, prediction, detail);
-  };
+  });
+  answer.figures.add({{"settings", settings}, rl_search_figures(choices)});
+  answer.rows = "choices";
+  if (!arguments.json)
+    arguments.print_answer(document_of(answer, arguments.detail(), printed_notes()), row, workload);
   if (arguments.json)
-    print(rl_json(best, prediction, settings));
-  else
-    arguments.print_answer(document(arguments.detail()), row, workload);
-  if (!arguments.page.empty())
-    write_output(arguments.page, rl_page(document(Detail::kPage), best, prediction));
+    print_answer(answer, arguments);
+  else if (!arguments.page.empty())
+    write_output(arguments.page, answer.page(document_of(answer, Detail::kPage, printed_notes())));
   arguments.write_selected(workload.with(changes_to(choices[row].scenario)), launch);
   return 0;
 }

@@ -6,8 +6,6 @@
 #include <tuple>
 #include <utility>
 
-#include "sim/base/json_list.h"
-#include "sim/base/messages/message_json.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
 #include "sim/base/text/english_list.h"
@@ -195,81 +193,48 @@ void add_edits(Document& document, const Advice& advice) {
   add_patch(document, advice, time);
 }
 
-void write_outcome(JsonWriter& json, const ScriptOutcome& outcome) {
-  json.member("expected_step_time_s", outcome.step_time.value());
-  json.member("peak_memory_bytes", outcome.tensors.value());
-  json.member("reserved_memory_bytes", outcome.reserved.value());
-  json.member("fit", name_of(outcome.fit));
-  if (outcome.rent > Dollars(0)) json.member("rent_usd", outcome.rent.value());
+Figures script_outcome_figures(const ScriptOutcome& outcome) {
+  return {{"expected_step_time_s", outcome.step_time},
+          {"peak_memory_bytes", outcome.tensors},
+          {"reserved_memory_bytes", outcome.reserved},
+          {"fit", name_of(outcome.fit)},
+          {"rent_usd", when(outcome.rent > Dollars(0), outcome.rent)}};
 }
 
-void write_members(JsonWriter& json, const Edit& edit) {
-  json.member("rule", edit.rule);
-  if (!edit.sources.empty()) {
-    const SourceLocation& first = edit.sources.front();
-    json.member("file", first.file);
-    if (const auto line = number_of<std::int64_t>(first.line)) json.member("line", *line);
-  }
-  std::vector<std::string> sources(edit.sources.size());
-  std::ranges::transform(edit.sources, sources.begin(), &SourceLocation::text);
-  write_list(json, "sources", sources);
-  json.member("change", edit.change);
-  json.member("how", instructions(edit));
-  json.member("numerics", kNumericsNames[static_cast<std::size_t>(edit.numerics)]);
+Figures edit_figures(const Edit& edit) {
+  Figures figures = {{"rule", edit.rule}};
+  if (!edit.sources.empty())
+    figures.add({{"file", edit.sources.front().file},
+                 {"line", number_of<std::int64_t>(edit.sources.front().line)}});
+  return figures.add({{"sources", list_of(edit.sources, &SourceLocation::text)},
+                      {"change", edit.change},
+                      {"how", instructions(edit)},
+                      {"numerics", kNumericsNames[static_cast<std::size_t>(edit.numerics)]}});
 }
 
-void write_members(JsonWriter& json, const MinorEdit& minor) {
-  write_members(json, minor.edit);
-  json.member("speedup", minor.speedup);
+Figures patch_figures(const ScriptPatch& patch) {
+  return {{"diff", patch.diff},
+          {"file", unless_empty(patch.file)},
+          {"folder", when(!patch.file.empty(), patch.folder)},
+          {"own_switch", unless_empty(patch.last.own_switch)},
+          {"expected_step_time_s", patch.step_time},
+          {"command_changes", command_changes(patch)}};
 }
 
-void write_members(JsonWriter& json, const WithdrawnEdit& withdrawn) {
-  write_members(json, withdrawn.edit);
-  json.member("reason", withdrawn.reason);
-}
-
-void write_patch(JsonWriter& json, const ScriptPatch& patch) {
-  json.key("patch");
-  json.begin_object();
-  json.member("diff", patch.diff);
-  if (!patch.file.empty()) {
-    json.member("file", patch.file);
-    json.member("folder", patch.folder);
-  }
-  if (!patch.last.own_switch.empty()) json.member("own_switch", patch.last.own_switch);
-  json.member("expected_step_time_s", patch.step_time.value());
-  write_list(json, "command_changes", command_changes(patch));
-  json.end_object();
-}
-
-void write_members(JsonWriter& json, const PricedEdit& row);
-
-template <typename Row>
-void write_edits(JsonWriter& json, std::string_view key, const std::vector<Row>& rows) {
-  json.key(key);
-  json.begin_array();
-  for (const Row& row : rows) {
-    json.begin_object();
-    write_members(json, row);
-    json.end_object();
-  }
-  json.end_array();
-}
-
-void write_members(JsonWriter& json, const PricedEdit& row) {
-  write_members(json, row.edit);
-  write_outcome(json, row.after);
-  json.member("speedup", row.speedup);
-  json.member("speedup_low", row.least_speedup);
-  json.member("speedup_high", row.max_speedup);
-  json.member("is_firm", row.is_firm());
-  json.member("is_gain_checked", row.is_gain_checked);
-  json.member("is_checked", row.patch.has_value());
-  json.member("is_computed", is_computed(row));
-  if (row.patch) write_patch(json, *row.patch);
-  if (!row.why_no_patch.empty()) json.member("why_no_patch", row.why_no_patch);
-  if (!row.own_switch.empty()) json.member("own_switch", row.own_switch);
-  write_edits(json, "alternatives", row.alternatives);
+Figures priced_edit_figures(const PricedEdit& row) {
+  return {edit_figures(row.edit),
+          script_outcome_figures(row.after),
+          {"speedup", row.speedup},
+          {"speedup_low", row.least_speedup},
+          {"speedup_high", row.max_speedup},
+          {"is_firm", row.is_firm()},
+          {"is_gain_checked", row.is_gain_checked},
+          {"is_checked", row.patch.has_value()},
+          {"is_computed", is_computed(row)},
+          {"patch", row.patch ? patch_figures(*row.patch) : Datum()},
+          {"why_no_patch", unless_empty(row.why_no_patch)},
+          {"own_switch", unless_empty(row.own_switch)},
+          {"alternatives", list_of(row.alternatives, priced_edit_figures)}};
 }
 
 std::string total_gain_text(const Advice& advice) {
@@ -333,8 +298,11 @@ void add_advice(Document& document, const Advice& advice) {
   for (const WithdrawnEdit& each : advice.withdrawn)
     document.paragraph("Withdrawn: " + change_with_lines(each.edit) + ", since " + each.reason +
                        ".");
-  for (const Note& warning : advice.warnings)
+  for (const Note& warning : advice.warnings) {
+    // The notes of the rows say which edits were not checked.
     if (warning.code != kEditNotCheckedCode) document.paragraph("Warning: " + warning.text + ".");
+    document.explains(warning.code);
+  }
   std::string minor, slower, not_checked;
   for (const MinorEdit& each : advice.minor)
     append_item(each.speedup < 0.98 ? slower : minor, "; ", change_with_lines(each.edit));
@@ -345,24 +313,23 @@ void add_advice(Document& document, const Advice& advice) {
   document.paragraph("Not checked: " + not_checked + ".");
 }
 
-void write_advice(JsonWriter& json, const Advice& advice) {
-  json.key("advice");
-  json.begin_object();
-  json.member("summary", advice_headline(advice));
-  json.member("speedup", advice.speedup());
-  if (!advice.amount.empty()) json.member("rent_is_for", advice.amount);
-  json.key("captured");
-  json.begin_object();
-  write_outcome(json, advice.captured);
-  json.end_object();
-  write_edits(json, "edits", advice.edits);
-  write_edits(json, "unpriced", advice.unpriced);
-  write_edits(json, "minor", advice.minor);
-  write_edits(json, "withdrawn", advice.withdrawn);
-  write_list(json, "not_checked", advice.not_checked);
-  write_list(json, "warnings", note_texts(advice.warnings));
-  write_coded_notes(json, "coded_notes", advice.warnings);
-  json.end_object();
+Figures advice_figures(const Advice& advice) {
+  const auto minor = [](const MinorEdit& one) {
+    return edit_figures(one.edit).add("speedup", one.speedup);
+  };
+  const auto withdrawn = [](const WithdrawnEdit& one) {
+    return edit_figures(one.edit).add("reason", one.reason);
+  };
+  return {{"summary", advice_headline(advice)},
+          {"speedup", advice.speedup()},
+          {"rent_is_for", unless_empty(advice.amount)},
+          {"captured", script_outcome_figures(advice.captured)},
+          {"edits", list_of(advice.edits, priced_edit_figures)},
+          {"unpriced", list_of(advice.unpriced, edit_figures)},
+          {"minor", list_of(advice.minor, minor)},
+          {"withdrawn", list_of(advice.withdrawn, withdrawn)},
+          {"not_checked", advice.not_checked},
+          noted(advice.warnings)};
 }
 
 }  // namespace stepcast

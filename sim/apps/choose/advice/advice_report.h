@@ -4,8 +4,8 @@
 #include <string>
 
 #include "sim/apps/choose/advice/advice.h"
+#include "sim/base/answer/figures.h"
 #include "sim/base/document/document.h"
-#include "sim/base/json_writer.h"
 
 namespace stepcast {
 
@@ -23,7 +23,6 @@ std::string patched_rows_text(const Advice& advice);
 /// aspects that were not analyzed, such as data loading.
 void add_advice(Document& document, const Advice& advice);
 
-/// Writes `advice` under the key "advice" of the current JSON object.
-void write_advice(JsonWriter& json, const Advice& advice);
+Figures advice_figures(const Advice& advice);
 
 }  // namespace stepcast

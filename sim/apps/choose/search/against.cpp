@@ -1,5 +1,8 @@
 #include "sim/apps/choose/search/against.h"
 
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
 #include <algorithm>
 #include <array>
 #include <cmath>
@@ -10,15 +13,13 @@
 #include "sim/apps/choose/search/plan_pattern.h"
 #include "sim/apps/choose/search/rates.h"
 #include "sim/apps/choose/search/simple_plans.h"
-#include "sim/base/json_writer.h"
 #include "sim/base/numerics/portable_math.h"
-#include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
 #include "sim/base/text/human_text.h"
-#include "sim/base/text/text_wrap.h"
 #include "sim/predict/repair/plan_repair.h"
 #include "sim/predict/result/run_step.h"
 #include "sim/report/answer_parts.h"
+#include "sim/report/report_json.h"
 #include "sim/scenario/references.h"
 #include "sim/stepcast.h"
 #include "sim/topology/device_labels.h"
@@ -120,25 +121,74 @@ std::string meaning(const Scenario& scenario, const TurningPoint& point) {
   const double factor = *point.factor;
   const char* const direction = factor > 1 ? "faster" : "slower";
   std::string change = factor > 2 || factor < 0.5
-                           ? printed("%.3g times as fast", factor)
-                           : printed("%.1f %% %s", 100 * std::abs(factor - 1), direction);
+                           ? fmt::format("{:.3g} times as fast", factor)
+                           : fmt::format("{:.1f} % {}", 100 * std::abs(factor - 1), direction);
   if (rate == BytesPerSec{}) return change;
   return change + " (" + to_text(rate * factor) + " instead of " + to_text(rate) + ")";
 }
 
-/// Formats the name, training time, GPUs and plan of one compared scenario. `who` is its label,
-/// "faster" or "slower".
-std::string contender_text(const std::string& who, const Scenario& scenario, const Report& report,
-                           Seconds time) {
-  constexpr int kIndent = 10;
-  const std::string label = "  " + who + ": ";
-  return label +
-         wrap_text(scenario.name + ": " + duration_text(time) + " for " + count_text(kTokens) +
-                       " " + report.facts->unit + " on " +
-                       gpus_label(scenario.topology, scenario.num_gpus) +
-                       (report.fit == Fit::kFits ? "" : ", " + fit_clause(report.fit)),
-                   kIndent) +
-         std::string(kIndent, ' ') + wrap_text(report.facts->plan_summary, kIndent, ", ");
+Document break_even_document(const Scenario& faster, const Scenario& slower,
+                             const BreakEven& break_even, Detail detail) {
+  constexpr std::size_t kMargin = 10;
+  Document document(detail, kTextWidth, kMargin);
+  const auto add_contender = [&](const char* label, const Scenario& one, const Report& report,
+                                 Seconds time) {
+    document.line(
+        label,
+        fmt::format("{}: {} for {} {} on {}{}", one.name, duration_text(time), count_text(kTokens),
+                    report.facts->unit, gpus_label(one.topology, one.num_gpus),
+                    report.fit == Fit::kFits ? "" : ", " + fit_clause(report.fit)));
+    document.line("", report.facts->plan_summary, ", ");
+  };
+  document.title(fmt::format(R"("{}" takes {:.1f} % longer than "{}".)", slower.name,
+                             100 * (break_even.slower_time / break_even.faster_time - 1),
+                             faster.name));
+  document.gap();
+  add_contender("faster:", faster, break_even.faster, break_even.faster_time);
+  add_contender("slower:", slower, break_even.slower, break_even.slower_time);
+  document.place_warnings();
+  document.gap();
+  Table changes{
+      .columns = {text_column("change")}, .indent = 4, .has_header = false, .wraps = true};
+  std::vector<std::string> never;
+  for (const TurningPoint& point : break_even.points)
+    if (point.factor)
+      changes.add({fmt::format("{} {} for {}, which is {:.1f} standard deviations away",
+                               rate_label(point.rate), meaning(slower, point),
+                               point.of_both ? "both" : "the slower one", point.sigmas)});
+    else
+      never.push_back(rate_label(point.rate));
+  if (changes.rows.empty()) {
+    document.paragraph("No single factor, scaled by 1/8 to 8, makes the slower one as fast.");
+  } else {
+    document.paragraph("Any one of these changes would make both equally fast:");
+    document.table(std::move(changes));
+    if (!never.empty())
+      document.paragraph(
+          fmt::format("No break-even point when scaled by 1/8 to 8: {}.", fmt::join(never, ", ")));
+  }
+  if (break_even.even_at)
+    document.paragraph(
+        fmt::format("The slower one breaks even in cost at {:.2f} USD per GPU hour ({:.2f} now).",
+                    break_even.even_at->value(), slower.topology.price_per_gpu_hour.value()));
+  return document;
+}
+
+Figures contender_figures(const Scenario& scenario, const Report& report, Seconds time) {
+  return {{"scenario", scenario.name},
+          {"topology", scenario.topology.name},
+          scenario.recorded ? Figures() : plan_figures(scenario.plan),
+          {"time_per_trillion_tokens_s", time},
+          {"fit", name_of(report.fit)},
+          job_figures(scenario, report),
+          row_name(scenario.name)};
+}
+
+Figures turning_point_figures(const TurningPoint& point) {
+  return {{"name", point.rate},
+          {"of_both", point.of_both},
+          {"factor", point.factor ? *point.factor : Datum(nullptr)},
+          {"sigmas", when(!std::isinf(point.sigmas), point.sigmas)}};
 }
 
 }  // namespace
@@ -201,79 +251,20 @@ Scenario opponent(const Scenario& scenario, const std::string& other, const Libr
                                                                                  : changed;
 }
 
-std::string break_even_table(const Scenario& scenario, const Scenario& other,
-                             const BreakEven& break_even) {
+Answer break_even_answer(const Scenario& scenario, const Scenario& other,
+                         const BreakEven& break_even) {
   const Scenario& faster = break_even.other_is_faster ? other : scenario;
   const Scenario& slower = break_even.other_is_faster ? scenario : other;
-  std::string text =
-      wrap_text(
-          "\"" + slower.name + "\" takes " +
-              printed("%.1f %%", 100 * (break_even.slower_time / break_even.faster_time - 1)) +
-              " longer than \"" + faster.name + "\".",
-          0) +
-      "\n" + contender_text("faster", faster, break_even.faster, break_even.faster_time) +
-      contender_text("slower", slower, break_even.slower, break_even.slower_time) + "\n";
-  std::string never;
-  for (const TurningPoint& point : break_even.points) {
-    if (!point.factor) {
-      never += (never.empty() ? "" : ", ") + rate_label(point.rate);
-      continue;
-    }
-    if (&point == &break_even.points.front())
-      text += "  Any one of these changes would make both equally fast:\n";
-    text +=
-        "    " + wrap_text(rate_label(point.rate) + " " + meaning(slower, point) +
-                               (point.of_both ? " for both" : " for the slower one") +
-                               printed(", which is %.1f standard deviations away", point.sigmas),
-                           6);
-  }
-  if (!break_even.points.front().factor)
-    text += "  No single factor, scaled by 1/8 to 8, makes the slower one as fast.\n";
-  else if (!never.empty())
-    text += "  " + wrap_text("No break-even point when scaled by 1/8 to 8: " + never + ".", 2);
-  if (break_even.even_at)
-    text += printed("  The slower one breaks even in cost at %.2f USD per GPU hour (%.2f now).\n",
-                    break_even.even_at->value(), slower.topology.price_per_gpu_hour.value());
-  return text;
-}
-
-std::string break_even_json(const Scenario& scenario, const Scenario& other,
-                            const BreakEven& break_even) {
-  const auto write = [](JsonWriter& json, const Scenario& one, Fit fit, Seconds time) {
-    json.begin_object();
-    json.member("scenario", one.name);
-    json.member("num_gpus", one.num_gpus);
-    json.member("topology", one.topology.name);
-    json.key("plan");
-    write_plan(json, one.plan);
-    json.member("time_per_trillion_tokens_s", time.value());
-    json.member("fit", name_of(fit));
-    json.end_object();
-  };
-  JsonWriter json;
-  json.begin_object();
-  json.member("schema", "stepcast.duel/1");
-  json.key("faster");
-  write(json, break_even.other_is_faster ? other : scenario, break_even.faster.fit,
-        break_even.faster_time);
-  json.key("slower");
-  write(json, break_even.other_is_faster ? scenario : other, break_even.slower.fit,
-        break_even.slower_time);
-  json.key("turning_points");
-  json.begin_array();
-  for (const TurningPoint& point : break_even.points) {
-    json.begin_object(JsonWriter::Layout::kOneLine);
-    json.member("name", point.rate);
-    json.member("of_both", point.of_both);
-    json.key("factor");
-    point.factor ? json.value(*point.factor) : json.null();
-    if (point.factor && !std::isinf(point.sigmas)) json.member("sigmas", point.sigmas);
-    json.end_object();
-  }
-  json.end_array();
-  if (break_even.even_at) json.member("even_at_usd_per_gpu_hour", break_even.even_at->value());
-  json.end_object();
-  return json.text();
+  return {
+      .schema = "stepcast.duel/2",
+      .figures = {{"faster", contender_figures(faster, break_even.faster, break_even.faster_time)},
+                  {"slower", contender_figures(slower, break_even.slower, break_even.slower_time)},
+                  {"turning_points", list_of(break_even.points, turning_point_figures)},
+                  {"even_at_usd_per_gpu_hour", break_even.even_at}},
+      .rows = "turning_points",
+      .document = [&](Detail detail) {
+        return break_even_document(faster, slower, break_even, detail);
+      }};
 }
 
 }  // namespace stepcast

@@ -8,6 +8,7 @@
 #include <string_view>
 #include <vector>
 
+#include "sim/base/answer/answer.h"
 #include "sim/predict/result/step_report.h"
 #include "sim/scenario/scenario.h"
 
@@ -51,9 +52,8 @@ BreakEven find_break_even(const Scenario& scenario, const Scenario& other);
 /// the dp and the minor options that follow from them. Throws the errors of load_scenario().
 Scenario opponent(const Scenario& scenario, const std::string& other, const Library& library);
 
-std::string break_even_table(const Scenario& scenario, const Scenario& other,
-                             const BreakEven& break_even);
-std::string break_even_json(const Scenario& scenario, const Scenario& other,
-                            const BreakEven& break_even);
+/// Returns the answer of `stepcast explain --against`. The arguments must outlive it.
+Answer break_even_answer(const Scenario& scenario, const Scenario& other,
+                         const BreakEven& break_even);
 
 }  // namespace stepcast

@@ -6,8 +6,6 @@
 
 #include "sim/apps/choose/advice/advice_report.h"
 #include "sim/apps/choose/search/rates.h"
-#include "sim/base/json_writer.h"
-#include "sim/base/messages/message_json.h"
 #include "sim/base/numerics/portable_math.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
@@ -115,22 +113,24 @@ class ScaledStep {
   Seconds busy_;
 };
 
-/// Writes the sensitivity of the step time to one bandwidth, latency or FLOP/s as a JSON object. If
-/// this effect is a component of another, `part_of` names that one: "NICs" is part of "bandwidth
+/// If the effect is a component of another, `part_of` names that one: "NICs" is part of "bandwidth
 /// between nodes".
-void write_effect(JsonWriter& json, const InputEffect& effect, std::string_view part_of) {
-  json.begin_object(JsonWriter::Layout::kOneLine);
-  json.member("name", effect.name);
-  json.member("label", rate_label(effect.name));
-  if (!part_of.empty()) json.member("part_of", part_of);
-  json.member("elasticity", effect.elasticity);
-  json.member("relative_sigma", effect.sigma);
-  json.member("fast_s", effect.simulated_fast.value());
-  json.member("slow_s", effect.simulated_slow.value());
-  json.member("expected_fast_s", effect.fast.value());
-  json.member("expected_slow_s", effect.slow.value());
-  json.member("change_if_faster", effect.gain);
-  json.end_object();
+Figures effect_figures(const InputEffect& effect, std::string_view part_of) {
+  return {
+      {"name", effect.name},
+      {"label", rate_label(effect.name)},
+      {"part_of", when(!part_of.empty(), part_of)},
+      {"elasticity", effect.elasticity},
+      {"relative_sigma", effect.sigma},
+      {"expected_fast_s", effect.fast},
+      {"expected_slow_s", effect.slow},
+      {"change_if_faster", effect.gain},
+      {"simulated", Figures{{"fast_s", effect.simulated_fast}, {"slow_s", effect.simulated_slow}}}};
+}
+
+/// Returns the relative change of the step time if all that no input explains is 10 % faster.
+double other_gain(const Explanation& explanation) {
+  return exponential(explanation.other * natural_log(kNudge)) - 1;
 }
 
 /// Formats a relative change of the step time: "-6.3 %".
@@ -205,6 +205,8 @@ Explanation explain(const Scenario& scenario, const AdviceOptions& options) {
   return explanation;
 }
 
+namespace {
+
 Document explanation_document(const Scenario& scenario, const Explanation& explanation,
                               Detail detail) {
   Document document(detail);
@@ -215,7 +217,6 @@ Document explanation_document(const Scenario& scenario, const Explanation& expla
                                  gpus_label(scenario.topology, scenario.num_gpus) + ": " +
                                  advice_headline(*advice) + "."
                            : bound_by_text(explanation));
-  document.input_warnings(report.notes);
   if (advice) {
     document.gap();
     if (!has_edits) document.paragraph("In the script, " + advice_headline(*advice) + ".");
@@ -243,6 +244,7 @@ Document explanation_document(const Scenario& scenario, const Explanation& expla
                                    100 * (limit->slow / explanation.step_time - 1)));
   for (const auto& [label, text] : decisive_evidence_lines(report))
     document.optional(Need::kHigh).line(label, text);
+  document.place_warnings();
   document.gap();
   document.figure("tornado");
   const ShownUnit unit = unit_of_step(explanation.step_time);
@@ -263,7 +265,7 @@ Document explanation_document(const Scenario& scenario, const Explanation& expla
     if (&effect == &bottleneck_of(explanation)) added.need = Need::kEssential;
   }
   if (std::abs(explanation.other) >= 0.01)
-    table.add({"other", gain_text(exponential(explanation.other * natural_log(kNudge)) - 1), ""});
+    table.add({"other", gain_text(other_gain(explanation)), ""});
   document.table(std::move(table));
   if (!document.shows(Detail::kVerbose)) return document;
   document.begin_details();
@@ -274,32 +276,34 @@ Document explanation_document(const Scenario& scenario, const Explanation& expla
   return document;
 }
 
-std::string explanation_json(const Scenario& scenario, const Explanation& explanation) {
-  JsonWriter json;
-  json.begin_object();
-  json.member("schema", "stepcast.explanation/1");
-  json.member("scenario", scenario.name);
-  json.member("step_time_s", explanation.report.step_time.value());
-  write_members(json, step_time_figures(explanation.report));
-  write_members(json, {{"evidence", evidence_figures(explanation.report)}});
-  write_members(json, own_run_figures(scenario));
-  write_warnings(json, explanation.report.notes);
-  json.key("inputs");
-  json.begin_array();
-  for (const InputEffect& input : explanation.inputs) write_effect(json, input, "");
-  json.end_array();
-  json.member("other_elasticity", explanation.other);
-  json.key("links");
-  json.begin_array();
-  for (const InputEffect& input : explanation.inputs)
-    for (const InputEffect& link : input.links) write_effect(json, link, input.name);
-  json.end_array();
-  json.member("bottleneck", bottleneck_of(explanation).name);
-  if (const InputEffect* limit = close_limit_of(explanation))
-    json.member("close_limit", limit->name);
-  if (explanation.advice) write_advice(json, *explanation.advice);
-  json.end_object();
-  return json.text();
+}  // namespace
+
+Answer explanation_answer(const Scenario& scenario, const Explanation& explanation) {
+  std::vector<Figures> inputs, links, rows;
+  for (const InputEffect& input : explanation.inputs) {
+    rows.push_back(inputs.emplace_back(effect_figures(input, "")));
+    for (const InputEffect& link : input.links)
+      rows.push_back(links.emplace_back(effect_figures(link, input.name)));
+  }
+  const InputEffect* const limit = close_limit_of(explanation);
+  const std::optional<Advice>& advice = explanation.advice;
+  Answer answer = {.schema = "stepcast.explanation/2",
+                   .figures = {{"scenario", scenario.name},
+                               job_figures(scenario, explanation.report),
+                               own_run_figures(scenario),
+                               {"inputs", inputs},
+                               {"other_elasticity", explanation.other},
+                               {"other_change_if_faster", other_gain(explanation)},
+                               {"links", links},
+                               {"bottleneck", bottleneck_of(explanation).name},
+                               {"close_limit", limit != nullptr ? limit->name : Datum()},
+                               {"advice", advice ? advice_figures(*advice) : Datum()}},
+                   .rows = "advice.edits",
+                   .document = [&](Detail detail) {
+                     return explanation_document(scenario, explanation, detail);
+                   }};
+  if (!advice || advice->edits.empty()) answer.csv_rows = [rows] { return rows; };
+  return answer;
 }
 
 }  // namespace stepcast

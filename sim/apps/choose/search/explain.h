@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "sim/apps/choose/advice/advice.h"
-#include "sim/base/document/document.h"
+#include "sim/base/answer/answer.h"
 #include "sim/predict/result/step_report.h"
 #include "sim/scenario/scenario.h"
 
@@ -81,9 +81,8 @@ std::string bound_by_text(const Explanation& explanation);
 /// uncertainty affects the step time most, a total growth of 5 % is enough.
 const InputEffect* close_limit_of(const Explanation& explanation);
 
-/// Returns the report of `stepcast explain`, including a tornado chart of the sensitivities.
-Document explanation_document(const Scenario& scenario, const Explanation& explanation,
-                              Detail detail);
-std::string explanation_json(const Scenario& scenario, const Explanation& explanation);
+/// Returns the answer of `stepcast explain`, whose document has a placeholder for the chart
+/// "tornado". The arguments must outlive it.
+Answer explanation_answer(const Scenario& scenario, const Explanation& explanation);
 
 }  // namespace stepcast

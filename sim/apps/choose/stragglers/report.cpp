@@ -1,10 +1,11 @@
 #include "sim/apps/choose/stragglers/report.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <functional>
 #include <utility>
 
-#include "sim/base/json_writer.h"
 #include "sim/predict/length_waits.h"
 
 namespace stepcast {
@@ -82,29 +83,21 @@ LabeledLines uneven_steps_lines(const Unevenness& asked, const UnevenSteps& step
   return lines;
 }
 
-void write_uneven_steps(JsonWriter& json, const Unevenness& asked, const UnevenSteps& steps) {
-  if (!asked.slow.empty()) {
-    json.key("slow_parts");
-    json.begin_object();
-    json.key("parts");
-    json.begin_array();
-    for (const SlowPart& part : asked.slow) json.value(to_text(part));
-    json.end_array();
-    json.member("step_time_without_s", steps.without.value());
-    json.member("expected_step_time_without_s", steps.expected_without.value());
-    json.member("straggler_wait_s", steps.straggler_wait.value());
-    json.end_object();
-  }
-  if (steps.drawn.empty()) return;
-  json.key("jitter");
-  json.begin_object();
-  json.member("draws", static_cast<std::int64_t>(steps.drawn.size()));
+Figures uneven_steps_figures(const Unevenness& asked, const UnevenSteps& steps) {
+  const Figures slow = {
+      {"parts", list_of(asked.slow, [](const SlowPart& part) { return to_text(part); })},
+      {"expected_step_time_without_s", steps.expected_without},
+      {"straggler_wait_s", steps.straggler_wait},
+      {"simulated", Figures{{"step_time_without_s", steps.without}}}};
+  Figures figures = {{"slow_parts", when(!asked.slow.empty(), slow)}};
+  if (steps.drawn.empty()) return figures;
+  Figures jitter = {{"draws", steps.drawn.size()}}, simulated;
   for (const int percent : {50, 90, 99}) {
-    const std::string key = "p" + std::to_string(percent) + "_s";
-    json.member(key, percentile(steps.drawn, percent / 100.0).value());
-    json.member("expected_" + key, percentile(steps.expected_drawn, percent / 100.0).value());
+    const std::string key = fmt::format("p{}_s", percent);
+    jitter.add("expected_" + key, percentile(steps.expected_drawn, percent / 100.0));
+    simulated.add(key, percentile(steps.drawn, percent / 100.0));
   }
-  json.end_object();
+  return figures.add("jitter", jitter.add("simulated", simulated));
 }
 
 }  // namespace stepcast

@@ -7,6 +7,7 @@
 
 #include "sim/apps/choose/stragglers/jitter.h"
 #include "sim/apps/choose/stragglers/slow_part.h"
+#include "sim/base/answer/figures.h"
 
 namespace stepcast {
 
@@ -43,8 +44,7 @@ UnevenSteps uneven_steps(const Scenario& even, const SlowCluster& slow, Report& 
 /// Returns the lines of the text report that describe stragglers and jitter. Returns no lines if
 /// neither was requested.
 LabeledLines uneven_steps_lines(const Unevenness& asked, const UnevenSteps& steps);
-/// Writes the step times with stragglers and with jitter under the JSON keys "slow_parts" and
-/// "jitter", each only if it was requested.
-void write_uneven_steps(JsonWriter& json, const Unevenness& asked, const UnevenSteps& steps);
+/// Returns the figures "slow_parts" and "jitter", each only if it was requested.
+Figures uneven_steps_figures(const Unevenness& asked, const UnevenSteps& steps);
 
 }  // namespace stepcast

@@ -12,6 +12,7 @@
 #include "sim/apps/fit/calibration/log_fit.h"
 #include "sim/apps/fit/calibration/measured_runs.h"
 #include "sim/apps/fit/validation/ranking.h"
+#include "sim/base/answer/answer.h"
 #include "sim/base/messages/note.h"
 #include "sim/base/numerics/statistics.h"
 #include "sim/base/worker_pool.h"
@@ -103,7 +104,7 @@ std::vector<std::optional<double>> leave_groups_out(RowModel& model,
                                                     const FitData& data, const FitPoint& all,
                                                     const std::vector<std::string>& groups);
 
-std::string to_json(const StackFit& fit);
-std::string to_table(const StackFit& fit);
+/// `fit` must outlive the answer.
+Answer fit_answer(const StackFit& fit);
 
 }  // namespace stepcast

@@ -1,128 +1,98 @@
-// StackFit -> text, for people and for scripts.
+// The answer of `stepcast fit` for a stack.
+#include <fmt/format.h>
+
 #include <map>
 
 #include "sim/apps/fit/calibration/fit.h"
-#include "sim/apps/fit/validation/statistics_json.h"
-#include "sim/base/json_writer.h"
-#include "sim/base/messages/message_json.h"
-#include "sim/base/printed.h"
+#include "sim/apps/fit/validation/validation_answer.h"
 
 namespace stepcast {
 namespace {
 
-std::string error_line(const char* what, std::size_t rows, const ErrorSummary& error) {
-  return printed("%-10s %5zu %-5s median %5.1f %%, mean %5.1f %%, 90th %5.1f %%, bias %+5.1f %%\n",
-                 what, rows, rows == 1 ? "row:" : "rows:", 100 * error.median_abs,
-                 100 * error.mean_abs, 100 * error.p90_abs, 100 * error.bias);
-}
-
-std::string parameter_lines(const StackFit& fit) {
-  std::string text =
-      printed("%-32s %12s %12s %8s  %s\n", "parameter", "before", "fitted", "+-", "decided by");
-  for (const FittedParameter& p : fit.parameters)
-    text +=
-        printed("%-32s %12.5g %12.5g %6.1f %%  ", p.name.c_str(), p.prior, p.value, 100 * p.sigma) +
-        std::string(name_of(p.determination())) + (p.at_bound ? ", at its bound" : "") + "\n";
-  return text;
-}
-
-std::string group_lines(const StackFit& fit) {
-  std::map<std::string, std::vector<double>> errors;
-  for (const FittedRow& row : fit.rows)
-    if (row.left_out_s) errors[row.group].push_back(*row.left_out_s / row.measured_s - 1);
-  std::string text;
-  for (const auto& [group, members] : errors)
-    text +=
-        "  without " + error_line(group.substr(0, 60).c_str(), members.size(), summarize(members));
-  return text;
-}
-
-void member(JsonWriter& json, const char* key, const ErrorSummary& error) {
-  json.key(key);
-  write(json, error);
-}
-
-void write_parameters(JsonWriter& json, const StackFit& fit) {
-  json.key("parameters");
-  json.begin_array();
-  for (const FittedParameter& p : fit.parameters) {
-    json.begin_object(JsonWriter::Layout::kOneLine);
-    json.member("name", p.name);
-    json.member("before", p.prior);
-    json.member("value", p.value);
-    json.member("relative_sigma", p.sigma);
-    json.member("prior_relative_sigma", p.prior_sigma);
-    json.member("decided_by", name_of(p.determination()));
-    json.member("at_bound", p.at_bound);
-    json.end_object();
-  }
-  json.end_array();
-}
-
-void write_rows(JsonWriter& json, const StackFit& fit) {
-  json.key("results");
-  json.begin_array();
-  for (const FittedRow& row : fit.rows) {
-    json.begin_object(JsonWriter::Layout::kOneLine);
-    json.member("id", row.id);
-    json.member("group", row.group);
-    json.member("measured_s", row.measured_s);
-    json.member("before_s", row.before_s);
-    json.member("fitted_s", row.fitted_s);
-    if (row.left_out_s) json.member("left_out_s", *row.left_out_s);
-    json.end_object();
-  }
-  json.end_array();
-}
-
-void write_skipped(JsonWriter& json, const StackFit& fit) {
-  json.key("skipped");
-  json.begin_array();
-  for (const auto& [id, reason] : fit.skipped) write_skipped_row(json, id, reason);
-  json.end_array();
+std::string error_line(std::string_view what, std::size_t rows, const ErrorSummary& error) {
+  return fmt::format(
+      "{:10} {:5} {:5} median {:5.1f} %, mean {:5.1f} %, 90th {:5.1f} %, bias {:+5.1f} %\n", what,
+      rows, rows == 1 ? "row:" : "rows:", 100 * error.median_abs, 100 * error.mean_abs,
+      100 * error.p90_abs, 100 * error.bias);
 }
 
 bool has_left_out(const StackFit& fit) {
   return !fit.rows.empty() && fit.rows.front().left_out_s.has_value();
 }
 
-}  // namespace
-
-std::string to_table(const StackFit& fit) {
-  std::string text = parameter_lines(fit) +
-                     "\nerrors of the uncorrected simulation (stepcast validate gives verdicts):\n";
-  text += error_line("before", fit.rows.size(), fit.before);
-  text += error_line("fitted", fit.rows.size(), fit.fitted);
-  if (has_left_out(fit)) {
-    text += error_line("left out", fit.rows.size(), fit.left_out);
-    text += "each value of " + fit.leave_out + " predicted by a fit to the others:\n" +
-            group_lines(fit) + to_text(fit.ranking);
-  }
-  text += printed("relative_sigma of the profile: %.3f\n", fit.stack.relative_sigma);
-  for (const auto& [id, reason] : fit.skipped) text += "skipped " + id + ": " + reason + "\n";
-  return text;
+std::string left_out_text(const StackFit& fit) {
+  std::map<std::string, std::vector<double>> errors;
+  for (const FittedRow& row : fit.rows)
+    if (row.left_out_s) errors[row.group].push_back(*row.left_out_s / row.measured_s - 1);
+  std::string text =
+      error_line("left out", fit.rows.size(), fit.left_out) +
+      fmt::format("each value of {} predicted by a fit to the others:\n", fit.leave_out);
+  for (const auto& [group, members] : errors)
+    text += "  without " + error_line(group.substr(0, 60), members.size(), summarize(members));
+  return text + to_text(fit.ranking);
 }
 
-std::string to_json(const StackFit& fit) {
-  JsonWriter json;
-  json.begin_object();
-  json.member("stack", fit.stack.name);
-  json.member("rows", fit.rows.size());
-  json.member("relative_sigma", fit.stack.relative_sigma);
-  write_coded_notes(json, "coded_notes", fit.warnings);
-  write_parameters(json, fit);
-  member(json, "before", fit.before);
-  member(json, "fitted", fit.fitted);
-  if (has_left_out(fit)) {
-    json.member("leave_out", fit.leave_out);
-    member(json, "left_out", fit.left_out);
-    json.key("ranking");
-    write(json, fit.ranking);
-  }
-  write_skipped(json, fit);
-  write_rows(json, fit);
-  json.end_object();
-  return json.text();
+Document fit_document(const StackFit& fit, Detail detail) {
+  Document document(detail);
+  document.page_title("Fit of the stack " + fit.stack.name);
+  Table table{
+      .columns = {text_column("parameter", 32), number_column("before", 11),
+                  number_column("fitted", 11), number_column("+-", 7), text_column("decided by")},
+      .indent = 0};
+  for (const FittedParameter& p : fit.parameters)
+    table.add(
+        {p.name, fmt::format("{:.5g}", p.prior), fmt::format("{:.5g}", p.value),
+         fmt::format("{:.1f} %", 100 * p.sigma),
+         fmt::format("{}{}", name_of(p.determination()), p.at_bound ? ", at its bound" : "")});
+  document.table(std::move(table));
+  document.heading("errors of the uncorrected simulation (stepcast validate gives verdicts):");
+  document.verbatim(error_line("before", fit.rows.size(), fit.before) +
+                    error_line("fitted", fit.rows.size(), fit.fitted) +
+                    (has_left_out(fit) ? left_out_text(fit) : ""));
+  document.subtitle(fmt::format("relative_sigma of the profile: {:.3f}", fit.stack.relative_sigma));
+  for (const auto& [id, reason] : fit.skipped)
+    document.verbatim(fmt::format("skipped {}: {}\n", id, reason));
+  return document;
+}
+
+}  // namespace
+
+Answer fit_answer(const StackFit& fit) {
+  const auto parameter = [](const FittedParameter& p) {
+    return Figures{{"name", p.name},
+                   {"before", p.prior},
+                   {"value", p.value},
+                   {"relative_sigma", p.sigma},
+                   {"prior_relative_sigma", p.prior_sigma},
+                   {"decided_by", name_of(p.determination())},
+                   {"at_bound", p.at_bound}};
+  };
+  const auto result = [](const FittedRow& row) {
+    return Figures{{"id", row.id},
+                   {"group", row.group},
+                   {"measured_s", row.measured_s},
+                   {"before_s", row.before_s},
+                   {"fitted_s", row.fitted_s},
+                   {"left_out_s", row.left_out_s}};
+  };
+  const auto skipped = [](const auto& row) { return skipped_row_figures(row.first, row.second); };
+  const Figures left_out = {{"leave_out", fit.leave_out},
+                            {"left_out", error_summary_figures(fit.left_out)},
+                            {"ranking", ranking_summary_figures(fit.ranking)}};
+  return {.schema = "stepcast.fit/2",
+          .figures = {{"stack", fit.stack.name},
+                      {"rows", fit.rows.size()},
+                      {"relative_sigma", fit.stack.relative_sigma},
+                      {"parameters", list_of(fit.parameters, parameter)},
+                      {"before", error_summary_figures(fit.before)},
+                      {"fitted", error_summary_figures(fit.fitted)},
+                      when(has_left_out(fit), left_out),
+                      {"skipped", list_of(fit.skipped, skipped)},
+                      {"results", list_of(fit.rows, result)},
+                      noted(fit.warnings),
+                      noted(fit.notes)},
+          .rows = "parameters",
+          .document = [&](Detail detail) { return fit_document(fit, detail); }};
 }
 
 }  // namespace stepcast

@@ -5,17 +5,20 @@
 #include <type_traits>
 #include <utility>
 
+#include "sim/base/json_document.h"
+#include "sim/base/messages/message_json.h"
 #include "sim/predict/result/expectation.h"
 #include "sim/report/held_out.h"
 #include "sim/report/measured_report.h"
+#include "sim/report/weak_grounds.h"
 #include "sim/stepcast.h"
 
 namespace stepcast {
 namespace {
 
 /// The prediction results that a worker process returns. The struct is sent as raw bytes, which is
-/// safe because the parent and the worker run the same binary. The run's Observation follows it as
-/// JSON.
+/// safe because the parent and the worker run the same binary. The run's Observation and its notes
+/// follow as JSON, with a null character between them.
 struct PredictedStep {
   double step_time_s = 0;  ///< 0 if only memory was predicted
   double relative_sigma = 0;
@@ -51,7 +54,8 @@ std::string predicted_bytes(const Scenario& scenario) {
   step.like_peak_memory = comparable_memory(report, scenario.published.memory_kind);
   step.like_reserved_memory = comparable_memory(report, MemoryKind::kReserved);
   return std::string(reinterpret_cast<const char*>(&step), sizeof step) +
-         to_json(std::vector{ran ? observation_of("", scenario, report) : Observation{}});
+         to_json(std::vector{ran ? observation_of("", scenario, report) : Observation{}}) + '\0' +
+         json_text(list_of(ran ? notes_of(scenario, report) : report.notes, note_figures));
 }
 
 PredictedStep step_of(const std::string& bytes) {
@@ -105,8 +109,10 @@ std::vector<RowAnswer> predict_runs(std::vector<PublishedRun> runs, const Worker
       continue;
     }
     take_prediction(*run.scenario, step_of(results[i].bytes), run.answer);
-    run.answer.observation =
-        parse_observations(results[i].bytes.substr(sizeof(PredictedStep))).front();
+    const std::string json = results[i].bytes.substr(sizeof(PredictedStep));
+    const std::size_t end = json.find('\0');
+    run.answer.notes = list_of(parse_json(json.substr(end + 1), "").root().elements(), read_note);
+    run.answer.observation = parse_observations(json.substr(0, end)).front();
     run.answer.observation.name = run.answer.id;
   }
   std::vector<RowAnswer> answers;

@@ -1,5 +1,5 @@
 // What came of comparing a table of measurements with predictions: an answer to each row, and the
-// figures that sum them up. Made by validate.h, printed by validation_text.h.
+// figures that sum them up. Made by validate.h, printed by validation_answer.h.
 #pragma once
 
 #include <cstdint>
@@ -57,6 +57,7 @@ struct RowAnswer {
   /// The file that has the error for which the row was skipped; empty for any other reason.
   std::string faulty_file = {};
   std::optional<Verdict> verdict = {};  ///< only of a training step
+  std::vector<Note> notes = {};         ///< about the prediction of a training step
 
   /// Predicted / measured - 1, when both are there.
   std::optional<double> error() const;

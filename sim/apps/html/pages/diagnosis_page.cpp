@@ -2,9 +2,7 @@
 
 #include <algorithm>
 
-#include "sim/apps/html/pages/page.h"
-#include "sim/apps/judge/diagnosis/diagnosis_report.h"
-#include "sim/base/version.h"
+#include "sim/apps/html/pages/document_page.h"
 
 namespace stepcast {
 namespace {
@@ -44,56 +42,30 @@ void add_split_bars(Page& page, const NamedSplits& splits) {
   page.legend(legend);
 }
 
-void add_text_table(Page& page, const TextTable& table) {
-  page.table(table.front(), {table.begin() + 1, table.end()});
-}
-
-void add_causes(Page& page, const Diagnosis& diagnosis) {
-  page.heading("Causes");
-  page.paragraph(diagnosis.causes.empty() ? kNoCauseText : kCausesText);
-  int number = 0;
-  for (const Cause& cause : diagnosis.causes) {
-    page.heading(std::to_string(++number) + ". " + headline(cause, diagnosis));
-    for (const std::string& sentence : cause.evidence) page.paragraph(sentence);
-    page.paragraph(cause.advice);
-  }
+std::vector<Card> diagnosis_cards(const Diagnosis& diagnosis) {
+  std::vector<Card> cards = {{"measured step", to_text(diagnosis.measured.step_time), ""}};
+  if (diagnosis.verdict && diagnosis.verdict->time)
+    cards.push_back({"predicted step", to_text(Seconds(diagnosis.verdict->time->predicted)), ""});
+  if (diagnosis.causes.empty()) return cards;
+  const Cause& first = diagnosis.causes.front();
+  cards.push_back(
+      {"largest cause", (first.is_upper_bound ? "up to " : "") + to_text(first.cost), first.title});
+  return cards;
 }
 
 }  // namespace
 
-std::string diagnosis_page(const Diagnosis& diagnosis) {
-  Page page(diagnosis.verdict ? diagnosis_title(diagnosis) : "Where a real step loses time");
-  page.paragraph(subject_text(diagnosis));
-  std::vector<Card> cards = {{"measured step", to_text(diagnosis.measured.step_time), ""}};
-  NamedSplits steps = {{"measured", diagnosis.measured}};
+std::string diagnosis_page(const Document& document, const Diagnosis& diagnosis) {
+  NamedSplits steps = {{"measured", diagnosis.measured}}, ranks;
   if (diagnosis.predicted) steps.emplace_back("simulated", *diagnosis.predicted);
-  if (diagnosis.verdict && diagnosis.verdict->time) {
-    page.paragraph(judged_step_text(diagnosis));
-    cards.push_back({"predicted step", to_text(Seconds(diagnosis.verdict->time->predicted)), ""});
-  }
-  if (!diagnosis.causes.empty()) {
-    const Cause& first = diagnosis.causes.front();
-    cards.push_back({"largest cause", (first.is_upper_bound ? "up to " : "") + to_text(first.cost),
-                     first.title});
-  }
-  page.cards(cards);
-  for (const std::string& warning : note_texts(diagnosis.warnings))
-    page.paragraph("Warning: " + warning);
-  page.heading("The step");
-  page.paragraph(shares_text(diagnosis.measured));
-  add_split_bars(page, steps);
-  add_text_table(page, parts_table(diagnosis));
-  add_causes(page, diagnosis);
-  if (diagnosis.ranks.size() > 1) {
-    page.heading("Ranks");
-    NamedSplits ranks;
-    for (const StepSplit& split : diagnosis.ranks)
-      ranks.emplace_back(ranks_text({split.rank}), split);
-    if (ranks.size() <= kMaxRankBars) add_split_bars(page, ranks);
-    add_text_table(page, ranks_table(diagnosis.ranks));
-  }
-  page.paragraph("stepcast " + std::string(stepcast_version()));
-  return page.text();
+  for (const StepSplit& split : diagnosis.ranks)
+    ranks.emplace_back(ranks_text({split.rank}), split);
+  return document_page(document,
+                       {{"cards", [&](Page& page) { page.cards(diagnosis_cards(diagnosis)); }},
+                        {"step", [&](Page& page) { add_split_bars(page, steps); }},
+                        {"ranks", [&](Page& page) {
+                           if (ranks.size() <= kMaxRankBars) add_split_bars(page, ranks);
+                         }}});
 }
 
 }  // namespace stepcast

@@ -4,9 +4,11 @@
 #include <string>
 
 #include "sim/apps/judge/diagnosis/diagnosis.h"
+#include "sim/base/document/document.h"
 
 namespace stepcast {
 
-std::string diagnosis_page(const Diagnosis& diagnosis);
+/// `document` is that of diagnosis_answer().
+std::string diagnosis_page(const Document& document, const Diagnosis& diagnosis);
 
 }  // namespace stepcast

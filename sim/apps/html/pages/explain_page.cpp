@@ -40,8 +40,8 @@ void add_tornado(Page& page, const Explanation& explanation) {
 
 }  // namespace
 
-std::string explain_page(const Scenario& scenario, const Explanation& explanation) {
-  return document_page(explanation_document(scenario, explanation, Detail::kPage),
+std::string explain_page(const Document& document, const Explanation& explanation) {
+  return document_page(document,
                        {{"tornado", [&](Page& page) { add_tornado(page, explanation); }}});
 }
 

@@ -7,6 +7,7 @@
 
 namespace stepcast {
 
-std::string explain_page(const Scenario& scenario, const Explanation& explanation);
+/// `document` is that of explanation_answer().
+std::string explain_page(const Document& document, const Explanation& explanation);
 
 }  // namespace stepcast

@@ -1,10 +1,12 @@
 #include "sim/apps/html/pages/rl_page.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "sim/apps/html/drawing/chart.h"
 #include "sim/apps/html/pages/document_page.h"
 #include "sim/apps/html/pages/time_axis.h"
+#include "sim/apps/rl/rl/rl_report.h"
 #include "sim/base/quantity_text.h"
 
 namespace stepcast {
@@ -34,11 +36,18 @@ void add_phase_timeline(Page& page, const RlSettings& rl, const RlEstimate& expe
 
 }  // namespace
 
-std::string rl_page(const Document& document, const RlScenario& scenario,
-                    const RlPrediction& prediction) {
-  return document_page(document, {{"phases", [&](Page& page) {
-                                     add_phase_timeline(page, scenario.rl, prediction.expected);
-                                   }}});
+Answer rl_answer(const RlScenario& scenario, const RlPrediction& prediction,
+                 std::function<Document(Detail)> document) {
+  const auto chart = [&](Page& page) {
+    add_phase_timeline(page, scenario.rl, prediction.expected);
+  };
+  return {.schema = "stepcast.rl/2",
+          .figures = rl_figures(scenario, prediction),
+          .rows = "phases",
+          .document = std::move(document),
+          .page = [chart](const Document& text) {
+            return document_page(text, {{"phases", chart}});
+          }};
 }
 
 }  // namespace stepcast

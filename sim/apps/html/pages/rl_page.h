@@ -1,16 +1,17 @@
-// The HTML report of an RL step.
+// The answer for an RL step, whose HTML page has a chart.
 #pragma once
 
-#include <string>
+#include <functional>
 
 #include "sim/apps/rl/rl/rl_prediction.h"
-#include "sim/base/document/document.h"
+#include "sim/base/answer/answer.h"
 
 namespace stepcast {
 
-/// Returns the HTML page of an RL step. `document` is the result of rl_document(), to which a
-/// search may have added its table of candidate configurations.
-std::string rl_page(const Document& document, const RlScenario& scenario,
-                    const RlPrediction& prediction);
+/// Returns the answer for `prediction`, whose CSV has a row for each phase. It refers to `scenario`
+/// and `prediction`, which must outlive it. `document` may have a placeholder for the chart
+/// "phases".
+Answer rl_answer(const RlScenario& scenario, const RlPrediction& prediction,
+                 std::function<Document(Detail)> document);
 
 }  // namespace stepcast

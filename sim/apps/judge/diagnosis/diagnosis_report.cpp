@@ -1,14 +1,10 @@
 #include "sim/apps/judge/diagnosis/diagnosis_report.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 
-#include "sim/base/document/table.h"
-#include "sim/base/json_list.h"
-#include "sim/base/json_writer.h"
-#include "sim/base/messages/message_json.h"
 #include "sim/base/plain_text.h"
-#include "sim/base/printed.h"
-#include "sim/base/text/text_wrap.h"
 
 namespace stepcast {
 namespace {
@@ -17,110 +13,73 @@ namespace {
 constexpr std::size_t kMaxRanksListed = 16;
 
 std::string percent_text(Seconds part, Seconds whole) {
-  return printed("%.0f %%", whole > Seconds(0) ? 100 * (part / whole) : 0.0);
+  return fmt::format("{:.0f} %", whole > Seconds(0) ? 100 * (part / whole) : 0.0);
 }
 
 std::string signed_text(Seconds time) {
   return time < Seconds(0) ? "-" + to_text(-time) : "+" + to_text(time);
 }
 
-std::string aligned(const TextTable& table) {
-  Table aligned_table{{table.front().begin(), table.front().end()}};
-  aligned_table.columns.front().is_text = true;
-  for (const auto& row : std::span(table).subspan(1)) aligned_table.add(row);
-  return to_text(aligned_table);
-}
-
-std::string listed_ranks(std::vector<StepSplit> ranks) {
-  if (ranks.size() <= kMaxRanksListed) return aligned(ranks_table(ranks));
-  const std::string note = "  (the least and the most compute of " + std::to_string(ranks.size()) +
-                           " ranks; --json has all)\n";
-  std::ranges::stable_sort(ranks, {}, &StepSplit::compute);
-  ranks.erase(ranks.begin() + kMaxRanksListed / 2, ranks.end() - kMaxRanksListed / 2);
-  return aligned(ranks_table(ranks)) + note;
-}
-
-void write_split(JsonWriter& json, const StepSplit& split) {
-  json.begin_object();
-  json.member("rank", split.rank);
-  json.member("step_time_s", split.step_time.value());
-  json.member("compute_s", split.compute.value());
-  json.member("exposed_communication_s", split.exposed_communication.value());
-  json.member("idle_s", split.idle.value());
-  json.member("outside_kernels_s", split.outside_kernels.value());
-  json.member("memory_copies_s", split.copying.value());
-  json.key("compute_by_class_s");
-  json.begin_object(JsonWriter::Layout::kOneLine);
+Figures step_split_figures(const StepSplit& split) {
+  Figures by_class;
   for (std::size_t c = 0; c < kNumComputeClasses; ++c)
-    json.member(kComputeClassNames[c], split.by_class[c].value());
-  json.end_object();
-  json.end_object();
+    by_class.add(std::string(kComputeClassNames[c]), split.by_class[c]);
+  return {{"rank", split.rank},
+          {"step_time_s", split.step_time},
+          {"compute_s", split.compute},
+          {"exposed_communication_s", split.exposed_communication},
+          {"idle_s", split.idle},
+          {"outside_kernels_s", split.outside_kernels},
+          {"total_idle_s", split.idle + split.outside_kernels},
+          {"memory_copies_s", split.copying},
+          {"compute_by_class_s", by_class}};
 }
 
-void write_prediction(JsonWriter& json, const Diagnosis& diagnosis) {
-  if (diagnosis.judgement) write_judgement(json, *diagnosis.judgement);
-  json.key("verdicts");
-  json.begin_array();
-  if (diagnosis.verdict->time) {
-    json.begin_object();
-    json.member("name", ranks_text({diagnosis.measured.rank}));
-    write_verdict(json, *diagnosis.verdict);
-    json.end_object();
-  }
-  json.end_array();
-  json.key("predicted");
-  write_split(json, *diagnosis.predicted);
-  json.key("differences");
-  json.begin_array();
-  for (const SplitPart& part : diagnosis.parts) {
-    json.begin_object(JsonWriter::Layout::kOneLine);
-    json.member("name", part.name);
-    json.member("measured_s", part.measured.value());
-    json.member("predicted_s", part.predicted.value());
-    json.member("difference_s", part.difference().value());
-    json.end_object();
-  }
-  json.end_array();
+Figures traced_cause_figures(const Cause& cause) {
+  return {{"kind", cause.key},     {"name", cause.title},
+          {"cost_s", cause.cost},  {"upper_bound", cause.is_upper_bound},
+          {"ranks", cause.ranks},  {"evidence", cause.evidence},
+          {"advice", cause.advice}};
 }
 
-void write_cause(JsonWriter& json, const Cause& cause) {
-  json.begin_object();
-  json.member("kind", cause.key);
-  json.member("name", cause.title);
-  json.member("cost_s", cause.cost.value());
-  json.member("upper_bound", cause.is_upper_bound);
-  write_list(json, "ranks", cause.ranks);
-  write_list(json, "evidence", cause.evidence);
-  json.member("advice", cause.advice);
-  json.end_object();
-}
-
-}  // namespace
-
-TextTable parts_table(const Diagnosis& diagnosis) {
+Table split_parts_table(const Diagnosis& diagnosis) {
   const Seconds step_time = diagnosis.measured.step_time;
   std::vector<SplitPart> parts = diagnosis.parts;
   parts.push_back({"step", step_time, diagnosis.predicted.value_or(StepSplit{}).step_time});
-  TextTable table = {{"part", "measured", "share"}};
-  if (diagnosis.predicted) table[0].insert(table[0].end(), {"simulated", "difference"});
-  for (const SplitPart& part : parts) {
-    table.push_back({part.name, to_text(part.measured), percent_text(part.measured, step_time)});
-    if (diagnosis.predicted)
-      table.back().insert(table.back().end(),
-                          {to_text(part.predicted), signed_text(part.difference())});
+  Table table{{text_column("part"), "measured", "share"}};
+  if (diagnosis.predicted) table.columns.insert(table.columns.end(), {"simulated", "difference"});
+  for (const SplitPart& part : parts)
+    table
+        .add({part.name, to_text(part.measured), percent_text(part.measured, step_time),
+              to_text(part.predicted), signed_text(part.difference())})
+        .cells.resize(table.columns.size());
+  return table;
+}
+
+void add_traced_ranks(Document& document, std::vector<StepSplit> ranks) {
+  const std::size_t count = ranks.size();
+  if (count < 2) return;
+  if (count > kMaxRanksListed && !document.shows(Detail::kVerbose)) {
+    std::ranges::stable_sort(ranks, {}, &StepSplit::compute);
+    ranks.erase(ranks.begin() + kMaxRanksListed / 2, ranks.end() - kMaxRanksListed / 2);
   }
-  return table;
+  Table table = table_of(list_of(ranks, step_split_figures),
+                         {{"rank", "rank"},
+                          {"step_time_s", "step"},
+                          {"compute_s", "compute"},
+                          {"exposed_communication_s", "exposed communication"},
+                          {"total_idle_s", "idle"}});
+  table.columns.front().is_text = true;
+  document.gap();
+  document.page_heading("Ranks");
+  document.figure("ranks");
+  document.table(std::move(table));
+  if (ranks.size() < count)
+    document.paragraph(
+        fmt::format("(the least and the most compute of {} ranks; --json has all)", count));
 }
 
-TextTable ranks_table(const std::vector<StepSplit>& ranks) {
-  TextTable table = {{"rank", "step", "compute", "exposed communication", "idle"}};
-  for (const StepSplit& split : ranks)
-    table.push_back({std::to_string(split.rank), to_text(split.step_time), to_text(split.compute),
-                     to_text(split.exposed_communication),
-                     to_text(split.idle + split.outside_kernels)});
-  return table;
-}
-
+/// Describes which ranks and steps were traced, such as "rank 0 of 8 on NVIDIA H100, 3 steps".
 std::string subject_text(const Diagnosis& diagnosis) {
   std::string text = ranks_text({diagnosis.measured.rank});
   if (diagnosis.world_size > 0) text += " of " + std::to_string(diagnosis.world_size);
@@ -128,8 +87,9 @@ std::string subject_text(const Diagnosis& diagnosis) {
   return text + ", " + counted(static_cast<std::int64_t>(diagnosis.steps), "step");
 }
 
+/// Compares the traced step with the predicted interval, and says how the simulated step of the
+/// tables differs from the prediction.
 std::string judged_step_text(const Diagnosis& diagnosis) {
-  if (!diagnosis.verdict || !diagnosis.verdict->time) return "";
   const JudgedValue& time = *diagnosis.verdict->time;
   std::string text = "Under the profiler, a step takes " + time_verdict_text(time) + ".";
   if (!time.is_of_baseline && Seconds(time.predicted) != diagnosis.predicted->step_time)
@@ -150,61 +110,84 @@ std::string shares_text(const StepSplit& split) {
   return text + ".";
 }
 
-std::string headline(const Cause& cause, const Diagnosis& diagnosis) {
+std::string cause_headline(const Cause& cause, const Diagnosis& diagnosis) {
   const bool names_ranks = !cause.ranks.empty() && cause.ranks.size() < diagnosis.ranks.size();
   return cause.title + (names_ranks ? " (" + ranks_text(cause.ranks) + ")" : "") + ": " +
          (cause.is_upper_bound ? "up to " : "") + to_text(cause.cost) + " per step, " +
          percent_text(cause.cost, diagnosis.measured.step_time);
 }
 
-std::string diagnosis_title(const Diagnosis& diagnosis) {
-  if (diagnosis.judgement) return diagnosis.judgement->headline;
-  return diagnosis.verdict ? verdict_headline(*diagnosis.verdict) : "";
-}
-
-std::string diagnosis_text(const Diagnosis& diagnosis) {
-  std::string text;
-  if (diagnosis.verdict) text = wrap_text(diagnosis_title(diagnosis), 0) + "\n";
-  if (const std::string judged = judged_step_text(diagnosis); !judged.empty())
-    text += wrap_text(judged, 0) + "\n";
-  text += subject_text(diagnosis) + "\n" + wrap_text(shares_text(diagnosis.measured), 0) + "\n" +
-          aligned(parts_table(diagnosis));
-  if (diagnosis.ranks.size() > 1) text += "\n" + listed_ranks(diagnosis.ranks);
-  text += "\n" + wrap_text(diagnosis.causes.empty() ? kNoCauseText : kCausesText, 0);
-  int number = 0;
-  for (const Cause& cause : diagnosis.causes) {
-    text += printed("\n  %d. ", ++number) + wrap_text(headline(cause, diagnosis), 5);
-    for (const std::string& sentence : cause.evidence) text += "     " + wrap_text(sentence, 5);
-    text += "     " + wrap_text(cause.advice, 5);
+void add_traced_causes(Document& document, const Diagnosis& diagnosis) {
+  document.gap();
+  document.page_heading("Causes");
+  document.subtitle(diagnosis.causes.empty() ? "No cause costs more than 1 % of the step."
+                                             : "Each cost is what a step gains if only that cause "
+                                               "is removed, so the costs need not add up.");
+  for (int number = 0; const Cause& cause : diagnosis.causes) {
+    document.gap();
+    document.line(fmt::format("{}.", ++number), cause_headline(cause, diagnosis));
+    for (const std::string& sentence : cause.evidence) document.line("", sentence);
+    document.line("", cause.advice);
   }
-  if (!diagnosis.warnings.empty()) text += "\n";
-  for (const std::string& warning : note_texts(diagnosis.warnings))
-    text += "warning: " + wrap_text(warning, 9);
-  return text;
 }
 
-std::string diagnosis_json(const Diagnosis& diagnosis) {
-  JsonWriter json;
-  json.begin_object();
-  json.member("schema", "stepcast.diagnose/1");
-  json.member("device", diagnosis.device);
-  json.member("world_size", diagnosis.world_size);
-  json.member("steps", diagnosis.steps);
-  json.key("measured");
-  write_split(json, diagnosis.measured);
-  if (diagnosis.predicted) write_prediction(json, diagnosis);
-  json.key("causes");
-  json.begin_array();
-  for (const Cause& cause : diagnosis.causes) write_cause(json, cause);
-  json.end_array();
-  json.key("ranks");
-  json.begin_array();
-  for (const StepSplit& split : diagnosis.ranks) write_split(json, split);
-  json.end_array();
-  write_list(json, "warnings", note_texts(diagnosis.warnings));
-  write_coded_notes(json, "coded_notes", diagnosis.warnings);
-  json.end_object();
-  return json.text();
+Document diagnosis_document(const Diagnosis& diagnosis, Detail detail) {
+  constexpr std::size_t kMargin = 5;
+  Document document(detail, kTextWidth, kMargin);
+  if (diagnosis.verdict) {
+    document.title(diagnosis.judgement ? diagnosis.judgement->headline
+                                       : verdict_headline(*diagnosis.verdict));
+    document.gap();
+  } else {
+    document.page_title("Where a real step loses time");
+  }
+  if (diagnosis.verdict && diagnosis.verdict->time) {
+    document.subtitle(judged_step_text(diagnosis));
+    document.gap();
+  }
+  document.subtitle(subject_text(diagnosis));
+  document.figure("cards");
+  document.page_heading("The step");
+  document.subtitle(shares_text(diagnosis.measured));
+  document.gap();
+  document.figure("step");
+  document.table(split_parts_table(diagnosis));
+  add_traced_ranks(document, diagnosis.ranks);
+  add_traced_causes(document, diagnosis);
+  if (!diagnosis.warnings.empty()) document.gap();
+  return document;
+}
+
+}  // namespace
+
+Answer diagnosis_answer(const Diagnosis& diagnosis) {
+  const bool is_compared = diagnosis.predicted.has_value();
+  const auto part_figures = [&](const SplitPart& part) {
+    return Figures{{"name", part.name},
+                   {"measured_s", part.measured},
+                   {"share", part.measured / diagnosis.measured.step_time},
+                   {"predicted_s", when(is_compared, part.predicted)},
+                   {"difference_s", when(is_compared, part.difference())}};
+  };
+  std::vector<Figures> verdicts;
+  if (is_compared && diagnosis.verdict->time)
+    verdicts.push_back(
+        {{"name", ranks_text({diagnosis.measured.rank})}, verdict_figures(*diagnosis.verdict)});
+  return {
+      .schema = "stepcast.diagnose/2",
+      .figures = {{"device", diagnosis.device},
+                  {"world_size", diagnosis.world_size},
+                  {"steps", diagnosis.steps},
+                  {"measured", step_split_figures(diagnosis.measured)},
+                  judgement_figures(diagnosis.judgement),
+                  {"verdicts", when(is_compared, verdicts)},
+                  {"predicted", is_compared ? step_split_figures(*diagnosis.predicted) : Datum()},
+                  {"differences", list_of(diagnosis.parts, part_figures)},
+                  {"causes", list_of(diagnosis.causes, traced_cause_figures)},
+                  {"ranks", list_of(diagnosis.ranks, step_split_figures)},
+                  noted(diagnosis.warnings)},
+      .rows = "differences",
+      .document = [&](Detail detail) { return diagnosis_document(diagnosis, detail); }};
 }
 
 }  // namespace stepcast

@@ -4,12 +4,16 @@
 #include <cmath>
 
 #include "sim/apps/interop/exporters/node_setup.h"
+#include "sim/base/copy_json.h"
+#include "sim/base/file_io.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
 #include "sim/base/text/script_template.h"
 #include "sim/frameworks/accelerate_rules.h"
 #include "sim/frameworks/megatron_rules.h"
 #include "sim/frameworks/torchtitan_rules.h"
+#include "sim/predict/load/load_capture.h"
+#include "sim/workload/recorded_step.h"
 
 namespace stepcast {
 namespace {
@@ -87,6 +91,58 @@ std::string run_script(const ProbePlan& plan) {
                       {"__COMMANDS__\n", measuring_commands(plan)}});
 }
 
+constexpr EmbeddedFile kCaptureProbeScript[] = {
+#include "capture_probe_script.inc"
+};
+
+constexpr std::string_view kTargetRecord = "target.capture.gz";
+
+/// Returns the captured command as shell arguments for run.sh. If the recorded command was redacted
+/// or truncated, returns the path of the target scenario instead. That fallback works only on the
+/// machine that made the capture.
+std::string captured_command(const std::string& command, const CaptureContext& context) {
+  const std::vector<std::string> words = split_at(command, " ");
+  if (words.empty() || !context.hidden_names.empty() ||
+      command.find_first_of("<'") != std::string::npos || command.ends_with("..."))
+    return " \"$here/" + std::string(kProbeTargetFile) + "\"";
+  std::string text = words[0].starts_with('-') || words[0].ends_with(".py") ? " python3" : "";
+  for (const std::string& word : words) text += " " + shell_word(word);
+  return text;
+}
+
+/// Returns shell lines for run.sh that export the captured command's environment variables.
+/// Variables that are already set keep their values.
+std::string variable_lines(const RankRecord& rank, const CaptureContext& context) {
+  std::vector<std::string> variables(context.variables.rbegin(), context.variables.rend());
+  if (rank.memory.has_expandable_segments &&
+      std::ranges::none_of(variables, [](const std::string& word) {
+        return word.find("ALLOC_CONF=") != std::string::npos;
+      }))
+    variables.emplace_back("PYTORCH_ALLOC_CONF=expandable_segments:True");
+  std::string lines;
+  for (const std::string& word : variables)
+    lines += "printenv " + shell_word(word.substr(0, word.find('='))) + " > /dev/null || export " +
+             shell_word(word) + "\n";
+  for (const std::string& name : context.hidden_names)
+    lines += "(($# == 0)) || [[ \" $*\" == *" + shell_word(" " + name + "=") + "* ]] || printenv " +
+             shell_word(name) + " > /dev/null ||\n  echo " +
+             shell_word("warning: the captured command sets " + name + ", and this one does not") +
+             " >&2\n";
+  return lines;
+}
+
+std::string run_script(const RankRecord& rank, const CaptureContext& context,
+                       const std::string& topology, std::int64_t gpus) {
+  std::string options;
+  for (const std::string& word : context.options) options += " " + shell_word(word);
+  return script_text(kCaptureProbeScript, "run_capture",
+                     {{"__VARIABLES__\n", variable_lines(rank, context)},
+                      {" __COMMAND__", captured_command(rank.header.command, context)},
+                      {"__TOPOLOGY__", shell_word(topology)},
+                      {"__GPUS__", std::to_string(gpus)},
+                      {" __OPTIONS__", options}});
+}
+
 }  // namespace
 
 std::vector<ToolRun> tool_runs(const ProbePlan& plan) {
@@ -142,6 +198,20 @@ std::vector<JobFile> probe_files(const ProbePlan& plan) {
   }
   files.push_back({std::string(kProbeRunScript), run_script(plan)});
   return files;
+}
+
+std::vector<JobFile> capture_probe_files(const Scenario& target, const std::string& text,
+                                         const CaptureContext& context, std::int64_t gpus) {
+  const std::string& record = target.recorded->origin.file;
+  const JsonValue root = parse_json(text, target.file).root();
+  // Point the scenario at a copy of the capture file inside the probe folder, because the folder
+  // will be moved to another machine.
+  const std::string moved = root.member("capture")->member("file")->document_with(
+      "\"" + std::string(kTargetRecord) + "\"");
+  return {{std::string(kProbeTargetFile), moved},
+          {std::string(kTargetRecord), read_file_bytes(record, kMaxRecordBytes)},
+          {std::string(kProbeRunScript), run_script(load_record(record).ranks.front(), context,
+                                                    json_or_text(*root.member("topology")), gpus)}};
 }
 
 }  // namespace stepcast

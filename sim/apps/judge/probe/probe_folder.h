@@ -2,6 +2,7 @@
 // those scripts create.
 #pragma once
 
+#include <cstdint>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -40,5 +41,19 @@ Seconds total_duration(const ProbePlan& plan);
 /// Returns the files of the probe folder: the target scenario, each probe's scenario and launch
 /// script, and run.sh.
 std::vector<JobFile> probe_files(const ProbePlan& plan);
+
+/// The details of a `stepcast capture` command line that the recorded step does not store.
+struct CaptureContext {
+  /// The environment variables that contain no secrets, as NAME=VALUE.
+  std::vector<std::string> variables = {};
+  std::vector<std::string> hidden_names = {};  ///< names of the variables that may hold secrets
+  std::vector<std::string> options = {};       ///< options to pass to `stepcast capture`
+};
+
+/// Returns the files to write into the probe folder for the captured scenario `target`: a
+/// profile of its operators on one GPU, and a short training run on one node. `text` is
+/// the scenario's JSON, and `gpus` is the number of GPUs for the probe's training run.
+std::vector<JobFile> capture_probe_files(const Scenario& target, const std::string& text,
+                                         const CaptureContext& context, std::int64_t gpus);
 
 }  // namespace stepcast

@@ -1,15 +1,19 @@
 #include "sim/apps/judge/probe/probe_text.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <cmath>
 
 #include "sim/apps/judge/probe/probe_folder.h"
-#include "sim/base/json_list.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
-#include "sim/base/text/text_wrap.h"
 #include "sim/report/answer_parts.h"
+#include "sim/report/evidence_report.h"
+#include "sim/report/report_json.h"
+#include "sim/report/weak_grounds.h"
+#include "sim/workload/recorded_step.h"
 
 namespace stepcast {
 namespace {
@@ -41,84 +45,99 @@ std::string probe_description(const Scenario& probe) {
          std::to_string(plan.micro_batch_size) + " x " + std::to_string(probe.training.seq_len);
 }
 
-std::string probe_line(const std::string& label, const std::string& text) {
-  constexpr int kTextColumn = 23;
-  return printed("  %-*s", kTextColumn - 2, label.c_str()) + wrap_text(text, kTextColumn);
-}
-
 std::string larger_label(const ProbePlan& plan, const ProbeReach& reach) {
   const std::int64_t node = plan.target.topology.node.gpus;
   return reach.gpus > node ? "with a second node" : "with " + counted(reach.gpus, "GPU");
 }
 
-void write_reach(JsonWriter& json, const ProbeReach& reach) {
+Figures reach_figures(const ProbeReach& reach) {
   const Correction& time = reach.evidence.time;
-  json.begin_object(JsonWriter::Layout::kOneLine);
-  json.member("num_gpus", reach.gpus);
-  json.member("relative_sigma", time.sigma);
-  json.member("low", time.range.front() / time.factor);
-  json.member("high", time.range.back() / time.factor);
-  json.end_object();
+  return {{"num_gpus", reach.gpus},
+          {"relative_sigma", time.sigma},
+          {"low", time.range.front() / time.factor},
+          {"p10", time.at(-kLikelyScore) / time.factor},
+          {"p90", time.at(kLikelyScore) / time.factor},
+          {"high", time.range.back() / time.factor}};
+}
+
+Figures probe_figures(const Probe& probe) {
+  return {{"name", probe.name},
+          {"description", probe_description(probe.scenario)},
+          {"num_gpus", probe.scenario.num_gpus},
+          {"num_layers", probe.scenario.model.num_layers},
+          {"expected_step_time_s", probe.report.expected_step_time},
+          {"duration_s", probe.duration}};
+}
+
+void add_probe_ending(Document& document, const std::string& folder) {
+  document.gap();
+  document.verbatim(
+      fmt::format("Run {0}/{1} where you train, then add --measured {0} to predict or search.\n",
+                  folder, kProbeRunScript));
+}
+
+Document probe_plan_document(const ProbePlan& plan, const std::string& folder, Detail detail) {
+  constexpr std::size_t kMargin = 23;
+  const Scenario& target = plan.target;
+  Document document(detail, kTextWidth, kMargin);
+  document.title(fmt::format("{} on {}: {}.", target.model.name,
+                             devices_text(target.topology, target.num_gpus),
+                             expected_step_text(plan.before)));
+  document.place_warnings();
+  document.subtitle("Probes on up to " + counted(plan.reach.gpus, "GPU"));
+  for (const Probe& probe : plan.probes)
+    document.line(probe.name,
+                  probe_description(probe.scenario) + "; " + whole_minutes(probe.duration));
+  for (const ToolRun& tool : tool_runs(plan))
+    document.line(tool.name, tool.description + ", if installed");
+  document.line("in all", "about " + whole_minutes(total_duration(plan)));
+  document.heading("Likely range of the step time (80 %)");
+  document.line("now", relative_interval(plan.before.evidence.time) + " around " +
+                           to_text(plan.before.expected_step_time));
+  document.line("after the probes", relative_interval(plan.reach.evidence.time));
+  for (const ProbeReach& reach : plan.larger)
+    document.line(larger_label(plan, reach), relative_interval(reach.evidence.time));
+  document.heading("These probes cannot measure");
+  for (const std::string& subject : plan.unmeasured) document.paragraph(subject);
+  add_probe_ending(document, folder);
+  document.subtitle(own_runs_paragraph(target));
+  return document;
 }
 
 }  // namespace
 
-std::string probe_plan_table(const ProbePlan& plan, const std::string& folder) {
-  const Scenario& target = plan.target;
-  std::string text =
-      wrap_text(target.model.name + " on " + devices_text(target.topology, target.num_gpus) + ": " +
-                    expected_step_text(plan.before) + ".",
-                0);
-  text += "Probes on up to " + counted(plan.reach.gpus, "GPU") + "\n";
-  for (const Probe& probe : plan.probes)
-    text += probe_line(probe.name,
-                       probe_description(probe.scenario) + "; " + whole_minutes(probe.duration));
-  for (const ToolRun& tool : tool_runs(plan))
-    text += probe_line(tool.name, tool.description + ", if installed");
-  text += probe_line("in all", "about " + whole_minutes(total_duration(plan)));
-  text += "\nLikely range of the step time (80 %)\n";
-  text += probe_line("now", relative_interval(plan.before.evidence.time) + " around " +
-                                to_text(plan.before.expected_step_time));
-  text += probe_line("after the probes", relative_interval(plan.reach.evidence.time));
-  for (const ProbeReach& reach : plan.larger)
-    text += probe_line(larger_label(plan, reach), relative_interval(reach.evidence.time));
-  text += "\nThese probes cannot measure\n";
-  for (const std::string& subject : plan.unmeasured) text += "  " + wrap_text(subject, 2);
-  return text + "\nRun " + folder + "/" + std::string(kProbeRunScript) +
-         " where you train, then add --measured " + folder + " to predict or search.\n";
+Answer probe_plan_answer(const ProbePlan& plan, const std::string& folder) {
+  return {.schema = "stepcast.probe/2",
+          .figures = {step_time_figures(plan.before),
+                      own_run_figures(plan.target),
+                      {"probes", list_of(plan.probes, probe_figures)},
+                      {"tools", list_of(tool_runs(plan), &ToolRun::name)},
+                      {"duration_s", total_duration(plan)},
+                      {"before", reach_figures({.gpus = 0, .evidence = plan.before.evidence})},
+                      {"after", reach_figures(plan.reach)},
+                      {"with_more_gpus", list_of(plan.larger, reach_figures)},
+                      {"unmeasured", plan.unmeasured},
+                      noted(notes_of(plan.target, plan.before))},
+          .rows = "probes",
+          .document = [&](Detail detail) { return probe_plan_document(plan, folder, detail); }};
 }
 
-std::string probe_plan_json(const ProbePlan& plan) {
-  JsonWriter json;
-  json.begin_object();
-  json.key("probes");
-  json.begin_array();
-  for (const Probe& probe : plan.probes) {
-    json.begin_object(JsonWriter::Layout::kOneLine);
-    json.member("name", probe.name);
-    json.member("num_gpus", probe.scenario.num_gpus);
-    json.member("num_layers", probe.scenario.model.num_layers);
-    json.member("expected_step_time_s", probe.report.expected_step_time.value());
-    json.member("duration_s", probe.duration.value());
-    json.end_object();
-  }
-  json.end_array();
-  json.key("tools");
-  json.begin_array(JsonWriter::Layout::kOneLine);
-  for (const ToolRun& tool : tool_runs(plan)) json.value(tool.name);
-  json.end_array();
-  json.member("duration_s", total_duration(plan).value());
-  json.key("before");
-  write_reach(json, {.gpus = 0, .evidence = plan.before.evidence});
-  json.key("after");
-  write_reach(json, plan.reach);
-  json.key("with_more_gpus");
-  json.begin_array();
-  for (const ProbeReach& reach : plan.larger) write_reach(json, reach);
-  json.end_array();
-  write_list(json, "unmeasured", plan.unmeasured);
-  json.end_object();
-  return json.text();
+Answer capture_probe_answer(const Scenario& target, std::int64_t gpus, const std::string& folder) {
+  const auto document = [&, gpus](Detail detail) {
+    Document text(detail);
+    text.title(fmt::format("Probes of {} on {} x {}", target.recorded->facts.model, target.num_gpus,
+                           target.topology.device.name));
+    text.line("probe-1",
+              fmt::format("your script really trains on {} for a few steps", counted(gpus, "GPU")));
+    text.line(std::string(kDeviceProfileName), "its operators on one GPU, with stepcast profile");
+    if (target.num_gpus > target.topology.node.gpus)
+      text.heading("These probes cannot measure the network between nodes.");
+    add_probe_ending(text, folder);
+    return text;
+  };
+  return {.schema = "stepcast.capture_probe/2",
+          .figures = {{"num_gpus", gpus}, {"tools", std::vector{std::string(kDeviceProfileName)}}},
+          .document = document};
 }
 
 }  // namespace stepcast

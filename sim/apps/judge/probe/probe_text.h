@@ -1,15 +1,17 @@
-// Formats a ProbePlan as text or JSON. The plan lists short training runs (probes) whose
-// measurements improve the prediction of a larger run.
+// The answers of `stepcast probe`, which list short training runs (probes) whose measurements
+// improve the prediction of a larger run.
 #pragma once
 
 #include <string>
 
 #include "sim/apps/judge/probe/probe_plan.h"
+#include "sim/base/answer/answer.h"
 
 namespace stepcast {
 
-/// Formats the planned probes as text. `folder` is the directory that holds their files.
-std::string probe_plan_table(const ProbePlan& plan, const std::string& folder);
-std::string probe_plan_json(const ProbePlan& plan);
+/// `folder` is the directory that holds the probes' files. The arguments must outlive the answer.
+Answer probe_plan_answer(const ProbePlan& plan, const std::string& folder);
+/// Returns the answer for a captured script, which is probed on `gpus` GPUs.
+Answer capture_probe_answer(const Scenario& target, std::int64_t gpus, const std::string& folder);
 
 }  // namespace stepcast

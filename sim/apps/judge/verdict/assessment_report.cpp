@@ -167,10 +167,6 @@ void add_verdict_lines(Document& document, const Assessment& assessment) {
   else if (run.report.facts->has_memory)
     document.optional(Need::kMedium)
         .line("memory", "not measured; predicted " + memory_summary(run.report));
-  if (verdict.time && !verdict.out_of_memory && run.report.fit == Fit::kDoesNotFit)
-    document.line("warning",
-                  "the job is predicted not to fit, so the measured run may have had a "
-                  "setting that saves memory");
   if (const auto stored = std::ssize(run.scenario.software.measured_runs);
       stored > 0 && !verdict.time.value_or(JudgedValue()).is_of_baseline)
     document.line("baseline", "the prediction includes " + counted(stored, "run") +
@@ -224,27 +220,42 @@ Document prediction_after_verdicts(const Scenario& scenario, const Report& repor
                                    std::span<const Assessment> all, Detail detail,
                                    const LabeledLines& more) {
   Document document(detail);
-  for (const std::string& sentence : verdict_sentences(all, detail)) document.title(sentence);
+  document.open_with(verdict_sentences(all, detail));
   if (!all.empty()) document.gap();
   add_step_answer(document, scenario, report, more);
   add_step_details(document, scenario, report);
   return document;
 }
 
-void write_reading(JsonWriter& json, const MeasuredRun& run) {
+Figures reading_figures(const MeasuredRun& run) {
   const Published& measured = run.scenario.published;
-  json.key("read");
-  json.begin_object();
-  json.member("source", measured.source);
-  if (!run.times.reading.empty()) json.member("as", run.times.reading);
-  if (run.times.example_line > 0) json.member("line", run.times.example_line);
-  if (!run.times.example.empty()) json.member("text", run.times.example);
-  if (measured.steps > 0) json.member("steps", measured.steps);
-  if (measured.step_time_p90 > Seconds(0)) {
-    json.member("step_time_p10_s", measured.step_time_p10.value());
-    json.member("step_time_p90_s", measured.step_time_p90.value());
-  }
-  json.end_object();
+  const bool has_spread = measured.step_time_p90 > Seconds(0);
+  return {{"source", measured.source},
+          {"as", unless_empty(run.times.reading)},
+          {"line", when(run.times.example_line > 0, run.times.example_line)},
+          {"text", unless_empty(run.times.example)},
+          {"steps", when(measured.steps > 0, measured.steps)},
+          {"step_time_p10_s", when(has_spread, measured.step_time_p10)},
+          {"step_time_p90_s", when(has_spread, measured.step_time_p90)}};
+}
+
+Figures assessed_run_figures(const Assessment& one) {
+  const auto loss = slow_run_loss(one);
+  return {{"name", one.run->name},
+          {"is_of_job", one.run->is_of_job},
+          verdict_figures(one.verdict),
+          {"inside", one.decisive_verdict().is_inside()},
+          {"failure", unless_empty(one.failure)},
+          {"sustained",
+           one.sustained ? Figures{{"time", verdict_figures(*one.sustained).at("time")}} : Datum()},
+          {"lost", loss ? Figures{{"gpus", loss->gpus},
+                                  {"per_hour_usd", loss->per_hour},
+                                  {"published_share", loss->published_share}}
+                        : Datum()},
+          {"remedies", list_of(one.better, remedy_figures)},
+          {"read", reading_figures(*one.run)},
+          {"history", history_figures(one.history)},
+          one.causes ? cause_ranking_figures(*one.causes) : Figures()};
 }
 
 }  // namespace
@@ -333,39 +344,21 @@ std::vector<std::string> verdict_sentences(std::span<const Assessment> all, Deta
   return sentences;
 }
 
-void write_assessments(JsonWriter& json, std::span<const Assessment> all) {
-  if (all.empty()) return;
-  if (const auto& judgement = all.front().judgement) write_judgement(json, *judgement);
-  json.key("verdicts");
-  json.begin_array();
-  for (const Assessment& one : all) {
-    json.begin_object();
-    json.member("name", one.run->name);
-    json.member("is_of_job", one.run->is_of_job);
-    json.member("inside", one.decisive_verdict().is_inside());
-    if (!one.failure.empty()) json.member("failure", one.failure);
-    write_verdict_figures(json, one.verdict);
-    if (one.sustained) {
-      json.key("sustained");
-      json.begin_object();
-      write_verdict_figures(json, {.time = one.sustained->time});
-      json.end_object();
-    }
-    if (const auto loss = slow_run_loss(one)) {
-      json.key("lost");
-      json.begin_object(JsonWriter::Layout::kOneLine);
-      json.member("gpus", loss->gpus);
-      json.member("per_hour_usd", loss->per_hour.value());
-      json.member("published_share", loss->published_share);
-      json.end_object();
-    }
-    write_remedies(json, one.better);
-    write_reading(json, *one.run);
-    write_history(json, one.history);
-    if (one.causes) write_causes(json, *one.causes);
-    json.end_object();
-  }
-  json.end_array();
+Figures assessment_figures(std::span<const Assessment> all) {
+  if (all.empty()) return {};
+  const Assessment& first = all.front();
+  Figures figures = {judgement_figures(first.judgement),
+                     {"verdicts", list_of(all, assessed_run_figures)}};
+  if (!is_about_run(all)) return figures;
+  figures.notes = first.run->report.notes;
+  if (first.verdict.time && !first.verdict.out_of_memory &&
+      first.run->report.fit == Fit::kDoesNotFit)
+    figures.notes.insert(
+        figures.notes.begin(),
+        warning_note("run_fits",
+                     "the job is predicted not to fit, so the measured run may have had a "
+                     "setting that saves memory"));
+  return figures;
 }
 
 }  // namespace stepcast

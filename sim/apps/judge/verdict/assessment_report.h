@@ -5,6 +5,7 @@
 #include <string>
 
 #include "sim/apps/judge/verdict/assessment.h"
+#include "sim/base/answer/figures.h"
 #include "sim/base/document/document.h"
 
 namespace stepcast {
@@ -32,7 +33,8 @@ Document judged_step_document(const Scenario& scenario, const Report& report,
 /// Returns a few sentences about `all` for an answer that has another subject.
 std::vector<std::string> verdict_sentences(std::span<const Assessment> all, Detail detail);
 
-/// Writes the member "verdicts" of the current object, unless `all` is empty.
-void write_assessments(JsonWriter& json, std::span<const Assessment> all);
+/// Returns the figures "check" and "verdicts", or nothing if `all` is empty. If the first run is a
+/// run of the job, they have the warnings of the prediction against which it was judged.
+Figures assessment_figures(std::span<const Assessment> all);
 
 }  // namespace stepcast

@@ -1,7 +1,7 @@
 // Predicts one step of RL post-training, and the run that repeats it.
 //
 //   const RlScenario scenario = load_rl_scenario("grpo.json", find_library());
-//   std::puts(rl_json(scenario, predict_rl(scenario)).c_str());
+//   std::puts(json_text(rl_figures(scenario, predict_rl(scenario))).c_str());
 #pragma once
 
 #include <cstdint>

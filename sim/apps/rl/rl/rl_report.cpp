@@ -1,8 +1,6 @@
 #include "sim/apps/rl/rl/rl_report.h"
 
-#include "sim/base/json_list.h"
 #include "sim/base/messages/audience.h"
-#include "sim/base/messages/message_json.h"
 #include "sim/base/numerics/portable_math.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
@@ -59,23 +57,23 @@ std::pair<std::string, std::string> run_line(const Scenario& billed, const Repor
               count_text(run.tokens) + " tokens" + (allowance.empty() ? "" : "; " + allowance)};
 }
 
-void write_phases(JsonWriter& json, const RlScenario& scenario, const RlPrediction& prediction) {
+std::vector<Figures> phase_figures(const RlScenario& scenario, const RlPrediction& prediction) {
   const RlEstimate& expected = prediction.expected;
-  json.key("phases");
-  json.begin_array();
+  std::vector<Figures> rows;
   for (const RlPhase phase : kRlPhases) {
-    if (expected.phases[phase] == Seconds(0)) continue;
-    json.begin_object(JsonWriter::Layout::kOneLine);
-    json.member("name", kPhaseKeys[phase]);
-    json.member("time_s", prediction.simulated[phase].value());
-    json.member("expected_time_s", expected.phases[phase].value());
-    json.member("relative_sigma", expected.sigmas[phase]);
-    json.member("memory_bytes", prediction.memory.phases[phase].value());
-    if (const Seconds measured = measured_phases(scenario.rl)[phase]; measured > Seconds(0))
-      json.member("measured_s", measured.value());
-    json.end_object();
+    const Seconds time = expected.phases[phase], measured = measured_phases(scenario.rl)[phase];
+    if (time == Seconds(0)) continue;
+    rows.push_back({{"name", kPhaseKeys[phase]},
+                    {"expected_time_s", time},
+                    {"share", time / expected.step_time},
+                    {"time_low_s", interval_end(expected, phase, -1)},
+                    {"time_high_s", interval_end(expected, phase, 1)},
+                    {"relative_sigma", expected.sigmas[phase]},
+                    {"memory_bytes", prediction.memory.phases[phase]},
+                    {"measured_s", when(measured > Seconds(0), measured)},
+                    {"simulated", Figures{{"time_s", prediction.simulated[phase]}}}});
   }
-  json.end_array();
+  return rows;
 }
 
 std::vector<std::string> rl_heading(const RlScenario& scenario, const RlPrediction& prediction) {
@@ -130,7 +128,7 @@ LabeledLines rl_evidence_line(const RlScenario&, const RlPrediction& prediction)
                            : "published RL runs; a verl log in --measured narrows the interval"}};
 }
 
-LabeledLines rl_figures(const RlScenario& scenario, const RlPrediction& prediction) {
+LabeledLines rl_detail_lines(const RlScenario& scenario, const RlPrediction& prediction) {
   const Report& report = prediction.report;
   const Scenario billed = billed_scenario(scenario);
   LabeledLines lines = {{"step time", step_time_text(report)}};
@@ -209,7 +207,6 @@ void add_rl_answer(Document& document, const RlScenario& scenario, const RlPredi
   document.title("RL of " + trainer.model.name + " on " +
                  gpus_label(trainer.topology, scenario.num_gpus()) + ": " +
                  expected_step_text(report) + ", " + fit_clause(prediction.memory.fit) + ".");
-  document.input_warnings(trainer.coded_input_warnings);
   document.gap();
   document.line("job",
                 report.facts->batch + (rl.engine.has_adapters ? ", LoRA" : "") +
@@ -230,8 +227,7 @@ void add_rl_answer(Document& document, const RlScenario& scenario, const RlPredi
   for (const auto& [label, text] : other_lengths_line(scenario, prediction))
     document.optional(Need::kMedium).line(label, text);
   if (prediction.expected.own_runs > 0) document.lines(rl_evidence_line(scenario, prediction));
-  add_warnings(document, {report.notes.begin() + std::ssize(trainer.coded_input_warnings),
-                          report.notes.end()});
+  document.place_warnings();
   document.gap();
 }
 
@@ -242,7 +238,7 @@ void add_rl_details(Document& document, const RlScenario& scenario,
   document.page_heading("All figures");
   document.list(rl_heading(scenario, prediction));
   document.gap();
-  document.lines(rl_figures(scenario, prediction));
+  document.lines(rl_detail_lines(scenario, prediction));
   document.gap();
   document.page_heading("Phases");
   document.table(phase_table(scenario, prediction));
@@ -267,58 +263,45 @@ Document rl_memory_document(const RlScenario& scenario, const RlPrediction& pred
   return document;
 }
 
-std::string rl_json(const RlScenario& scenario, const RlPrediction& prediction,
-                    const std::vector<std::string>& settings,
-                    const std::function<void(JsonWriter&)>& write_more) {
+Figures rl_figures(const RlScenario& scenario, const RlPrediction& prediction) {
   const Report& report = prediction.report;
-  JsonWriter json;
-  json.begin_object();
-  json.member("schema", "stepcast.rl/1");
-  json.member("scenario", scenario.trainer.name);
-  json.member("model", scenario.trainer.model.name);
-  json.member("topology", scenario.trainer.topology.name);
-  json.member("num_gpus", scenario.num_gpus());
-  json.member("engines", engine_settings_key(scenario));
-  json.member("trainer", trainer_settings_key(scenario));
-  json.member("step_time_s", report.step_time.value());
-  write_members(json, step_time_figures(report));
-  json.member("grade", name_of(report.grade));
-  if (scenario.rl.measured.step_time > Seconds(0))
-    json.member("measured_step_time_s", scenario.rl.measured.step_time.value());
-  json.member("tokens_per_step", report.facts->tokens);
-  json.member("update_mfu", prediction.update_mfu);
-  write_phases(json, scenario, prediction);
-  json.key("other_lengths");
-  json.begin_array();
-  for (const auto& [mean, time] : prediction.other_lengths) {
-    json.begin_object(JsonWriter::Layout::kOneLine);
-    json.member("response_mean", mean);
-    json.member("expected_step_time_s", time.value());
-    json.end_object();
-  }
-  json.end_array();
-  json.member("generation_idle_share", prediction.idle_share);
-  json.member("generation_tail_share", prediction.tail_share);
-  json.member("cache_tokens", prediction.cache_tokens);
-  json.member("preemptions", prediction.preemptions);
-  json.member("fit", name_of(prediction.memory.fit));
-  json.member("memory_is_validated", false);
-  json.member("peak_memory_bytes", prediction.memory.phases[prediction.memory.peak_phase].value());
-  json.member("memory_capacity_bytes", prediction.memory.capacity.value());
-  json.member("host_memory_bytes", prediction.memory.on_host.value());
-  json.member("host_capacity_bytes", prediction.memory.host_capacity.value());
-  json.member("expected_cost_per_step_usd",
-              money_per_step(billed_scenario(scenario), report).value());
-  json.member("rent_per_step_usd", report.rent_per_step.value());
-  if (const auto owned = owned_cost(billed_scenario(scenario), report))
-    json.member("owned_cost_per_step_usd", owned->per_step.value());
-  json.member("energy_per_step_j", report.energy_per_step.value());
-  if (report.run) write_members(json, {{"run", run_figures(billed_scenario(scenario), report)}});
-  if (!settings.empty()) write_list(json, "settings", settings);
-  write_warnings(json, report.notes);
-  if (write_more) write_more(json);
-  json.end_object();
-  return json.text();
+  const RlMemory& memory = prediction.memory;
+  const Scenario billed = billed_scenario(scenario);
+  const Seconds measured = scenario.rl.measured.step_time;
+  const auto owned = owned_cost(billed, report);
+  const auto at_length = [](const StepAtLength& step) {
+    return Figures{{"response_mean", step.response_mean}, {"expected_step_time_s", step.step_time}};
+  };
+  // job_figures() would add the memory of one optimizer step, which is not that of the RL step.
+  return {{"scenario", billed.name},
+          {"model", billed.model.name},
+          {"topology", billed.topology.name},
+          {"num_gpus", billed.num_gpus},
+          {"engines", engine_settings_key(scenario)},
+          {"trainer", trainer_settings_key(scenario)},
+          step_time_figures(report),
+          {"measured_step_time_s", when(measured > Seconds(0), measured)},
+          {"tokens_per_step", report.facts->tokens},
+          {"expected_tokens_per_s", report.expected_tokens_per_s()},
+          {"update_mfu", prediction.update_mfu},
+          {"phases", phase_figures(scenario, prediction)},
+          {"other_lengths", list_of(prediction.other_lengths, at_length)},
+          {"generation_idle_share", prediction.idle_share},
+          {"generation_tail_share", prediction.tail_share},
+          {"cache_tokens", prediction.cache_tokens},
+          {"preemptions", prediction.preemptions},
+          {"fit", name_of(memory.fit)},
+          {"memory_is_validated", false},
+          {"peak_memory_bytes", memory.phases[memory.peak_phase]},
+          {"memory_capacity_bytes", memory.capacity},
+          {"host_memory_bytes", memory.on_host},
+          {"host_capacity_bytes", memory.host_capacity},
+          {"expected_cost_per_step_usd", money_per_step(billed, report)},
+          {"rent_per_step_usd", report.rent_per_step},
+          {"owned_cost_per_step_usd", owned ? owned->per_step : Datum()},
+          {"energy_per_step_j", report.energy_per_step},
+          {"run", run_figures(billed, report)},
+          noted(report.notes)};
 }
 
 }  // namespace stepcast

@@ -1,13 +1,11 @@
 // Formats the prediction of an RL step as text, HTML or JSON.
 #pragma once
 
-#include <functional>
 #include <string>
-#include <vector>
 
 #include "sim/apps/rl/rl/rl_prediction.h"
+#include "sim/base/answer/figures.h"
 #include "sim/base/document/document.h"
-#include "sim/base/json_writer.h"
 
 namespace stepcast {
 
@@ -25,10 +23,7 @@ Document rl_memory_document(const RlScenario& scenario, const RlPrediction& pred
 /// GiB".
 std::string rl_memory_text(const RlMemory& memory);
 
-/// Formats the prediction as JSON, with the keys in tools/manual/json-output.md. `settings` are the
-/// overrides that a search chose. `write_more` may append members.
-std::string rl_json(const RlScenario& scenario, const RlPrediction& prediction,
-                    const std::vector<std::string>& settings = {},
-                    const std::function<void(JsonWriter&)>& write_more = {});
+/// Returns the figures and notes of the prediction. tools/manual/json-output.md lists the keys.
+Figures rl_figures(const RlScenario& scenario, const RlPrediction& prediction);
 
 }  // namespace stepcast

@@ -273,6 +273,16 @@ std::vector<std::string> changes_to(const RlScenario& chosen) {
           "rl.measured=null"};
 }
 
+Figures rl_search_figures(const std::vector<RlChoice>& choices) {
+  const auto row = [](const RlChoice& choice) {
+    return Figures{{"expected_step_time_s", choice.step_time},
+                   {"engines", engine_settings_key(choice.scenario)},
+                   {"trainer", trainer_settings_key(choice.scenario)},
+                   {"settings", changes_to(choice.scenario)}};
+  };
+  return {{"choices", list_of(choices, row)}, {"chosen", recommended_choice(choices)}};
+}
+
 Document rl_search_document(const RlScenario& question, const std::vector<RlChoice>& choices,
                             const RlScenario& best, const RlPrediction& prediction, Detail detail) {
   Document document(detail);

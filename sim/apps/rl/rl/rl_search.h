@@ -11,6 +11,7 @@
 #include "sim/apps/choose/search/plan_pattern.h"
 #include "sim/apps/rl/rl/rl_prediction.h"
 #include "sim/apps/rl/rl/rl_work.h"
+#include "sim/base/answer/figures.h"
 #include "sim/base/document/document.h"
 
 namespace stepcast {
@@ -49,5 +50,8 @@ std::vector<std::string> changes_to(const RlScenario& chosen);
 /// choices. It includes the chart "phases".
 Document rl_search_document(const RlScenario& question, const std::vector<RlChoice>& choices,
                             const RlScenario& best, const RlPrediction& prediction, Detail detail);
+
+/// Returns the figures "choices" and "chosen", the index of the recommended one.
+Figures rl_search_figures(const std::vector<RlChoice>& choices);
 
 }  // namespace stepcast

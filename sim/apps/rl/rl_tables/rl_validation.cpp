@@ -117,7 +117,7 @@ Validation validate_rl(const std::vector<RlRow>& rows, const std::vector<std::st
   const bool has_steps =
       std::ranges::any_of(rows, [](const RlRow& row) { return row.step != nullptr; });
   std::vector<Note> notes;
-  if (has_steps) notes.push_back(warning_note("order_of_runs", order_note(rows, answers)));
+  if (has_steps) notes.push_back(source_note("order_of_runs", order_note(rows, answers)));
   Validation validation = sum_up(has_steps ? "rl" : "decode", std::move(answers), by);
   const Validation phases = sum_up("", std::move(parts), std::vector<std::string>{"quantity"});
   validation.groups.insert(validation.groups.end(), phases.groups.begin(), phases.groups.end());

@@ -1,11 +1,13 @@
-#include "sim/apps/fit/calibration/shipped/constants_fit.h"
-
+// Jointly fits constants in the software stack, topology and network profile files to published
+// training runs from many sources (tools/manual/refitting.md). To evaluate candidate values, the
+// fit writes them into temporary copies of those files and calls predict().
 #include <algorithm>
 #include <cmath>
 #include <filesystem>
 #include <map>
 
 #include "sim/apps/fit/calibration/kernels/kernel_fit.h"
+#include "sim/apps/fit/calibration/shipped/refits.h"
 #include "sim/apps/fit/validation/scenario_folder.h"
 #include "sim/apps/fit/validation/table_runs.h"
 #include "sim/apps/fit/validation/validate.h"

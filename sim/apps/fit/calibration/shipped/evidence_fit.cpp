@@ -1,9 +1,10 @@
-#include "sim/apps/fit/calibration/shipped/evidence_fit.h"
-
+// Generates the files in sim/evidence/data, which describe stepcast's prediction errors on
+// published runs (tools/manual/refitting.md).
 #include <algorithm>
 #include <map>
 #include <utility>
 
+#include "sim/apps/fit/calibration/shipped/refits.h"
 #include "sim/apps/fit/validation/validate.h"
 #include "sim/base/csv/csv.h"
 #include "sim/evidence/error_scales.h"

@@ -1,5 +1,5 @@
-#include "sim/apps/fit/calibration/shipped/operators_fit.h"
-
+// Fits the CUDA kernel cost models (sim/cost/cuda_kernel_costs.h) to the measured times of
+// individual operators.
 #include <algorithm>
 #include <array>
 #include <cmath>
@@ -7,6 +7,7 @@
 #include <set>
 
 #include "sim/apps/fit/calibration/kernels/kernel_fit.h"
+#include "sim/apps/fit/calibration/shipped/refits.h"
 #include "sim/apps/fit/validation/tables/operator_rows.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
@@ -167,18 +168,18 @@ std::vector<Note> trace_notes(const std::vector<OperatorTerms>& all) {
   double mean = 0;
   for (const auto& [run, error] : run_errors) {
     notes.push_back(
-        warning_note("trace_error", "the sum of " + run + printed(": %+.0f %%", 100 * error)));
+        source_note("trace_error", "the sum of " + run + printed(": %+.0f %%", 100 * error)));
     mean += std::abs(error) / traces;
   }
   if (traces > 0)
-    notes.push_back(warning_note("mean_trace_error",
-                                 printed("the mean error of these sums: %.1f %%", 100 * mean)));
+    notes.push_back(source_note("mean_trace_error",
+                                printed("the mean error of these sums: %.1f %%", 100 * mean)));
   for (const auto& [family, share] : family_shares)
     if (share / traces >= kLeastShownShare)
-      notes.push_back(warning_note(
-          "family_error",
-          family + printed(", %.0f %% of the traces' time: %+.0f %%", 100 * share / traces,
-                           100 * family_errors[family] / share)));
+      notes.push_back(
+          source_note("family_error",
+                      family + printed(", %.0f %% of the traces' time: %+.0f %%",
+                                       100 * share / traces, 100 * family_errors[family] / share)));
   return notes;
 }
 

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "sim/apps/fit/validation/tables/step_scenario.h"
+#include "sim/base/answer/figures.h"
 #include "sim/base/copy_json.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
@@ -99,16 +100,10 @@ class FinetuneChanges {
   /// options. Overriding each option separately would copy the stack's file into the scenario,
   /// which would lose the stack's name and miss any later recalibration of the stack.
   std::string stack_json(const JsonValue& base) const {
-    JsonWriter json;
-    json.begin_object();
-    json.key("like");
-    copy_json(json, base);
-    for (const auto& [key, value] : switches_) {
-      json.key(key);
-      copy_json(json, parse_json_or_text(value));
-    }
-    json.end_object();
-    return json.text();
+    Figures stack = {{"like", base}};
+    for (const auto& [key, value] : switches_)
+      stack.add(std::string(key), parse_json_or_text(value));
+    return json_text(stack);
   }
 
   /// Records that the unpublished setting `what` is assumed to be `value`, and returns `value`.

@@ -3,7 +3,7 @@
 #include <cmath>
 
 #include "sim/apps/fit/validation/tables/step_cells.h"
-#include "sim/base/json_writer.h"
+#include "sim/base/answer/figures.h"
 
 namespace stepcast {
 namespace {
@@ -40,20 +40,16 @@ BaseStack find_base(const StepRow& row, const std::string& name, const std::stri
   return stack ? BaseStack{.name = later, .stack = stack} : base;
 }
 
-/// Writes the name of the base stack. If that stack describes a release from a different year than
-/// the measured run, writes an object that inherits from the stack and increases its uncertainty.
-void write_base(JsonWriter& json, const BaseStack& base, const RowLibrary& library) {
-  if (base.years_apart == 0) return json.value(library.reference(base.name));
+/// Returns the name of the base stack. If that stack describes a release from a different year than
+/// the measured run, returns an object that inherits from the stack and increases its uncertainty.
+Datum base_reference(const BaseStack& base, const RowLibrary& library) {
+  if (base.years_apart == 0) return library.reference(base.name);
   const double own = base.stack->profile.relative_sigma;
   const double added = kSigmaOfAYear * static_cast<double>(base.years_apart);
-  json.begin_object();
-  json.member("like", base.name);
-  json.key("costs");
-  json.begin_object();
-  json.member("grade", name_of(worst(base.stack->profile.grade, Grade::kTransferred)));
-  json.member("relative_sigma", std::fmin(std::sqrt(own * own + added * added), 1.0));
-  json.end_object();
-  json.end_object();
+  return Figures{
+      {"like", base.name},
+      {"costs", Figures{{"grade", name_of(worst(base.stack->profile.grade, Grade::kTransferred))},
+                        {"relative_sigma", std::fmin(std::sqrt(own * own + added * added), 1.0)}}}};
 }
 
 }  // namespace
@@ -110,22 +106,11 @@ std::variant<RowStack, SkipReason> stack_of(const StepRow& row, const std::strin
     return SkipReason{error.what()};
   }
 
-  JsonWriter json(JsonWriter::Layout::kOneLine);
-  const bool is_changed = !choices.empty() || row.scatter_gather_p2p;
-  if (is_changed) {
-    json.begin_object();
-    json.key("like");
-  }
-  write_base(json, base, library);
-  for (const auto& [key, value] : choices) json.member(key, value);
-  if (row.scatter_gather_p2p) {
-    json.key("traits");
-    json.begin_object();
-    json.member("scatter_gather_p2p", *row.scatter_gather_p2p);
-    json.end_object();
-  }
-  if (is_changed) json.end_object();
-  result.json = json.text();
+  Figures changed = {{"like", base_reference(base, library)}};
+  for (const auto& [key, value] : choices) changed.add(std::string(key), value);
+  if (row.scatter_gather_p2p)
+    changed.add("traits", Figures{{"scatter_gather_p2p", *row.scatter_gather_p2p}});
+  result.json = json_text(changed.all().size() > 1 ? changed : changed.at("like"));
   return result;
 }
 

@@ -94,18 +94,14 @@ void add_full_evidence(Document& document, const CauseRanking& ranking) {
                 "They rest on assumptions: that there is one cause, and how common each is.");
 }
 
-template <typename Item, typename Write>
-void write_object_list(JsonWriter& json, std::string_view key, const std::vector<Item>& items,
-                       const Write& write) {
-  json.key(key);
-  json.begin_array();
-  for (const Item& item : items) {
-    json.begin_object();
-    json.member("code", item.code);
-    write(item);
-    json.end_object();
-  }
-  json.end_array();
+std::vector<Figures> exclusion_figures(const std::vector<CauseRanking::Excluded>& causes,
+                                       bool is_bound) {
+  return list_of(causes, [&](const CauseRanking::Excluded& cause) {
+    return Figures{{"code", cause.code},
+                   {"text", cause.name + ": " + exclusion_text(cause, is_bound)},
+                   {"too_small", cause.contradiction.empty()},
+                   {"reach", cause.reach}};
+  });
 }
 
 }  // namespace
@@ -141,49 +137,33 @@ std::string causes_summary(const CauseRanking& ranking) {
   return likeliest ? candidate_text(*likeliest) : "";
 }
 
-void write_causes(JsonWriter& json, const CauseRanking& ranking) {
-  const auto write_candidate = [&](const CauseRanking::Candidate& cause) {
-    json.member("text", cause.text);
-    json.member("chance", cause.chance);
-    json.member("severity", cause.severity);
-    json.member("explains", ranking.is_about_memory ? "memory" : "time");
-    json.member("ratio", cause.ratio);
-    json.member("would_show", cause.would_show);
-    json.member("fix", cause.fix);
+Figures cause_ranking_figures(const CauseRanking& ranking) {
+  const auto candidate = [&](const CauseRanking::Candidate& cause) {
+    return Figures{{"code", cause.code},
+                   {"text", cause.text},
+                   {"chance", cause.chance},
+                   {"severity", cause.severity},
+                   {"explains", ranking.is_about_memory ? "memory" : "time"},
+                   {"ratio", cause.ratio},
+                   {"would_show", cause.would_show},
+                   {"fix", cause.fix}};
   };
-  write_object_list(json, "causes", ranking.causes, write_candidate);
-  json.key("no_fault");
-  if (ranking.no_fault) {
-    json.begin_object();
-    json.member("code", ranking.no_fault->code);
-    write_candidate(*ranking.no_fault);
-    json.end_object();
-  } else {
-    json.null();
-  }
-  for (const bool is_bound : {true, false})
-    write_object_list(json, is_bound ? "ruled_out" : "unlikely",
-                      is_bound ? ranking.ruled_out : ranking.unlikely,
-                      [&](const CauseRanking::Excluded& cause) {
-                        json.member("text", cause.name + ": " + exclusion_text(cause, is_bound));
-                        json.member("too_small", cause.contradiction.empty());
-                        json.member("reach", cause.reach);
-                      });
-  write_object_list(json, "findings", ranking.findings, [&](const CauseRanking::Clue& clue) {
-    json.member("source", clue.source);
-    json.member("text", clue.text);
-    json.member("measured", clue.measured);
-    json.member("expected", clue.expected);
-    json.member("unusual", clue.is_unusual);
-  });
-  json.key("next_measurement");
-  if (!ranking.next_measurement) return json.null();
-  json.begin_object();
-  json.member("code", ranking.next_measurement->code);
-  json.member("instruction", ranking.next_measurement->instruction);
-  json.member("command", ranking.next_measurement->command);
-  json.member("argument", ranking.next_measurement->argument);
-  json.end_object();
+  const auto finding = [](const CauseRanking::Clue& clue) {
+    return Figures{{"code", clue.code},         {"source", clue.source},
+                   {"text", clue.text},         {"measured", clue.measured},
+                   {"expected", clue.expected}, {"unusual", clue.is_unusual}};
+  };
+  const auto& next = ranking.next_measurement;
+  return {{"causes", list_of(ranking.causes, candidate)},
+          {"no_fault", ranking.no_fault ? candidate(*ranking.no_fault) : Datum(nullptr)},
+          {"ruled_out", exclusion_figures(ranking.ruled_out, true)},
+          {"unlikely", exclusion_figures(ranking.unlikely, false)},
+          {"findings", list_of(ranking.findings, finding)},
+          {"next_measurement", next ? Figures{{"code", next->code},
+                                              {"instruction", next->instruction},
+                                              {"command", next->command},
+                                              {"argument", next->argument}}
+                                    : Datum(nullptr)}};
 }
 
 }  // namespace stepcast

@@ -4,8 +4,8 @@
 #include <string>
 
 #include "sim/apps/judge/verdict/causes/ranking.h"
+#include "sim/base/answer/figures.h"
 #include "sim/base/document/document.h"
-#include "sim/base/json_writer.h"
 
 namespace stepcast {
 
@@ -16,8 +16,6 @@ void add_causes(Document& document, const CauseRanking& ranking);
 /// Returns the likeliest cause with its chance, in one line; empty if there are no causes.
 std::string causes_summary(const CauseRanking& ranking);
 
-/// Writes the members "causes", "no_fault", "ruled_out", "findings" and "next_measurement" of the
-/// current object.
-void write_causes(JsonWriter& json, const CauseRanking& ranking);
+Figures cause_ranking_figures(const CauseRanking& ranking);
 
 }  // namespace stepcast

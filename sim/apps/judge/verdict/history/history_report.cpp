@@ -127,56 +127,45 @@ std::vector<HistoryLine> projection_lines(const RunProjection& run) {
   return lines;
 }
 
-void write_level_change(JsonWriter& json, const LevelChange& change) {
-  json.begin_object(JsonWriter::Layout::kOneLine);
-  json.member("step", change.step);
-  json.member("before_s", change.before.value());
-  json.member("after_s", change.after.value());
-  json.member("gradual", change.is_gradual);
-  json.member("begins_at_restart", change.begins_at_restart);
-  if (change.end_step) {
-    json.member("end_step", *change.end_step);
-    json.member("ends_at_restart", change.ends_at_restart);
-  }
-  json.end_object();
+Figures level_change_figures(const LevelChange& change) {
+  return {{"step", change.step},
+          {"before_s", change.before},
+          {"after_s", change.after},
+          {"gradual", change.is_gradual},
+          {"begins_at_restart", change.begins_at_restart},
+          {"end_step", change.end_step},
+          {"ends_at_restart", when(change.end_step.has_value(), change.ends_at_restart)}};
 }
 
-void write_stall_group(JsonWriter& json, const StallGroup& group, const RunHistory& history) {
-  json.begin_object(JsonWriter::Layout::kOneLine);
-  json.member("kind", stall_noun(group));
-  json.member("count", group.count);
-  json.member("first_step", group.first_step);
-  json.member("last_step", group.last_step);
-  if (group.period_steps > 0) json.member("period_steps", group.period_steps);
-  if (group.period_time > Seconds(0)) json.member("period_s", group.period_time.value());
-  if (group.kind == StepInterval::Kind::kRestart) json.member("lost_steps", group.lost_steps);
-  json.member("mean_s", group.mean_length().value());
-  json.member("total_s", group.time.value());
-  json.member("share", group.time / history.logged_time);
-  if (history.price > DollarsPerHour(0))
-    json.member("cost_usd", (history.price * group.time).value());
-  json.member("recurs", group.recurs);
-  json.end_object();
+Figures stall_figures(const StallGroup& group, const RunHistory& history) {
+  return {{"kind", stall_noun(group)},
+          {"count", group.count},
+          {"first_step", group.first_step},
+          {"last_step", group.last_step},
+          {"period_steps", when(group.period_steps > 0, group.period_steps)},
+          {"period_s", when(group.period_time > Seconds(0), group.period_time)},
+          {"lost_steps", when(group.kind == StepInterval::Kind::kRestart, group.lost_steps)},
+          {"mean_s", group.mean_length()},
+          {"total_s", group.time},
+          {"share", group.time / history.logged_time},
+          {"cost_usd", when(history.price > DollarsPerHour(0), history.price * group.time)},
+          {"recurs", group.recurs}};
 }
 
-void write_run_projection(JsonWriter& json, const RunProjection& run) {
-  json.key("projection");
-  json.begin_object();
-  json.member("total_steps", run.total_steps);
-  json.member("remaining_steps", run.remaining_steps);
-  json.member("pace_s", run.pace.value());
-  json.member("remaining_s", run.remaining_time.value());
-  json.member("remaining_stalls_s", run.remaining_stalls.value());
-  json.member("predicted_remaining_s", run.predicted_remaining_time.value());
-  json.member("total_s", run.total_time.value());
-  json.member("predicted_total_s", run.predicted_total_time.value());
-  if (run.end_date) json.member("end_date", end_date_text(*run.end_date, 'T'));
-  if (run.total_cost > Dollars(0)) {
-    json.member("remaining_usd", run.remaining_cost.value());
-    json.member("total_usd", run.total_cost.value());
-    json.member("predicted_total_usd", run.predicted_total_cost.value());
-  }
-  json.end_object();
+Figures projection_figures(const RunProjection& run) {
+  const bool has_cost = run.total_cost > Dollars(0);
+  return {{"total_steps", run.total_steps},
+          {"remaining_steps", run.remaining_steps},
+          {"pace_s", run.pace},
+          {"remaining_s", run.remaining_time},
+          {"remaining_stalls_s", run.remaining_stalls},
+          {"predicted_remaining_s", run.predicted_remaining_time},
+          {"total_s", run.total_time},
+          {"predicted_total_s", run.predicted_total_time},
+          {"end_date", run.end_date ? end_date_text(*run.end_date, 'T') : Datum()},
+          {"remaining_usd", when(has_cost, run.remaining_cost)},
+          {"total_usd", when(has_cost, run.total_cost)},
+          {"predicted_total_usd", when(has_cost, run.predicted_total_cost)}};
 }
 
 }  // namespace
@@ -218,26 +207,18 @@ std::string slowdown_text(const RunHistory& history) {
   return "Steps take " + amount + link + numbered_step(change->step) + ".";
 }
 
-void write_history(JsonWriter& json, const RunHistory& history) {
-  if (history.series.empty() && !history.projection) return;
-  json.key("history");
-  json.begin_object();
-  if (!history.series.empty()) {
-    json.member("slows_down", history.slows_down());
-    json.member("logged_s", history.logged_time.value());
-    json.member("current_step_s", history.levels.current.value());
-    json.member("untimed_per_step_s", history.untimed_per_step.value());
-    json.key("changes");
-    json.begin_array();
-    for (const LevelChange& change : history.levels.changes) write_level_change(json, change);
-    json.end_array();
-    json.key("stalls");
-    json.begin_array();
-    for (const StallGroup& group : history.stalls) write_stall_group(json, group, history);
-    json.end_array();
-  }
-  if (history.projection) write_run_projection(json, *history.projection);
-  json.end_object();
+Datum history_figures(const RunHistory& history) {
+  const auto stall = [&](const StallGroup& group) { return stall_figures(group, history); };
+  Figures figures;
+  if (!history.series.empty())
+    figures = {{"slows_down", history.slows_down()},
+               {"logged_s", history.logged_time},
+               {"current_step_s", history.levels.current},
+               {"untimed_per_step_s", history.untimed_per_step},
+               {"changes", list_of(history.levels.changes, level_change_figures)},
+               {"stalls", list_of(history.stalls, stall)}};
+  if (history.projection) figures.add("projection", projection_figures(*history.projection));
+  return when(!figures.all().empty(), figures);
 }
 
 }  // namespace stepcast

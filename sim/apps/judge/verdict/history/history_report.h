@@ -4,8 +4,8 @@
 #include <string>
 
 #include "sim/apps/judge/verdict/history/run_history.h"
+#include "sim/base/answer/figures.h"
 #include "sim/base/document/document.h"
-#include "sim/base/json_writer.h"
 
 namespace stepcast {
 
@@ -17,7 +17,7 @@ void add_history_lines(Document& document, const MeasuredRun& run, const RunHist
 /// lasting slowdown.
 std::string slowdown_text(const RunHistory& history);
 
-/// Writes the member "history" of the current object, if there is a series or a projection.
-void write_history(JsonWriter& json, const RunHistory& history);
+/// Returns an absent value if there is neither a series nor a projection.
+Datum history_figures(const RunHistory& history);
 
 }  // namespace stepcast
