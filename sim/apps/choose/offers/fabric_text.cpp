@@ -149,7 +149,7 @@ Figures candidate_figures(const FabricComparison& comparison, std::size_t index)
                       {"remarks", unless_empty(fmt::to_string(fmt::join(remarks, "; ")))},
                       {"changes", candidate.changes},
                       plan_figures(candidate.plan),
-                      row_name(short_name(candidate)),
+                      stepcast::row_name(short_name(candidate)),
                       noted(fabric.gear.warnings),
                       noted(fabric.notes_on_parts),
                       noted(notes_of_row(fabric))});
