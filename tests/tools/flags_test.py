@@ -171,7 +171,7 @@ class FlagPairs(unittest.TestCase):
         self.assertIn("no effect on one step", self.printed("predict ddp.json --allowance 9%"))
 
     def test_only_a_flag_of_the_job_may_be_unused(self) -> None:
-        self.assertIn("--top cannot be used", self.printed(f"search job.json --tokens 1T {PURCHASE} --top 2", 2))
+        self.assertIn("--top cannot be used", self.printed("search study.json --top 2", 2))
         self.assertIn("--fidelity is not supported", self.printed("predict rl.json --fidelity message", 6))
         self.assertIn("--tokens has no effect", self.printed("memory job.json --tokens 1T"))
         self.assertIn("--today has no effect", self.printed(f"{self.SEARCH} --today 2026-12-01"))

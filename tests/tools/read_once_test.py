@@ -56,7 +56,7 @@ class ReadOnce(unittest.TestCase):
 
     def start_worker(self) -> None:
         self.worker = subprocess.Popen([PROGRAM, "worker"], cwd=self.folder, text=True, stdin=subprocess.PIPE,
-                                       stdout=subprocess.PIPE)
+                                       stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
         self.addCleanup(self.worker.communicate)
 
     def predict(self, *words: str, model: str = "model.json") -> Any:
