@@ -25,10 +25,17 @@ std::int64_t stated_integer(const Draft& job, const std::string& path) {
   return value ? value->as_integer().value_or(-1) : -1;
 }
 
+/// Returns whether a field of the object `path` is given. An empty object has none, and neither has
+/// a value of another type, which the scenario's reader rejects.
+bool gives_field_of(const Draft& job, const std::string& path) {
+  const std::string whole = job.get(path).value_or("{}");
+  return job.gives(path) && whole.starts_with('{') && (whole != "{}" || job.names(path + ".*"));
+}
+
 /// Completes adapters that the file lacks. Those of the file keep the defaults of its reader.
 void imply_adapters(Draft& job) {
   if (job.stated("training.adapters") ||
-      !(job.gives("training.adapters") || job.gives("training.base_weights")))
+      !(gives_field_of(job, "training.adapters") || job.gives("training.base_weights")))
     return;
   const bool is_rl = job.has("rl");
   job.assume("training.adapters.rank", is_rl ? 32 : 16, "--lora-r");
@@ -137,7 +144,8 @@ void add_implied_values(Draft& job) {
       stated_integer(job, "rl.generation.gpus") <= 0)
     job.assume("rl.staleness", "1", "--set");
   imply_adapters(job);
-  if (job.stated("training") && !job.stated("training.images") && job.gives("training.images"))
+  if (job.stated("training") && !job.stated("training.images") &&
+      gives_field_of(job, "training.images"))
     job.assume("training.images.count", 1, "--images");
   imply_length_deviation(job);
   imply_schedule(job);
