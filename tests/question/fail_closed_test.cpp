@@ -11,6 +11,7 @@
 #include "sim/base/file_io.h"
 #include "sim/base/numerics/random_draws.h"
 #include "sim/base/printed.h"
+#include "sim/question/question.h"
 #include "sim/stepcast.h"
 #include "tests/support/scratch_folder.h"
 
