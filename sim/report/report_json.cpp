@@ -143,20 +143,6 @@ Figures fullest_stage_figures(const Report& report) {
           {"memory_not_modelled", when(!report.memory_savings.empty(), report.memory_savings)}};
 }
 
-Figures trillion_figures(const Scenario& scenario, const Report& report) {
-  const double steps = report.steps_per_trillion_tokens;
-  const auto owned = owned_cost(scenario, report);
-  if (steps == 0) return {};
-  return {{"per_trillion_" + unit_key(report),
-           Figures{{"time_s", report.expected_step_time * steps},
-                   {"rent_usd", report.rent_per_step * steps},
-                   {"owned_cost_usd", owned ? owned->per_step * steps : Datum()},
-                   {"network_usd", report.network_per_step * steps},
-                   {"electricity_usd", report.electricity_per_step * steps},
-                   {"energy_j", report.energy_per_step * steps},
-                   {"grade", name_of(Grade::kAssumed)}}}};
-}
-
 Figures rank_figures(const Job& job, const RankReport& rank) {
   Figures figures = {{"representative_rank", rank.representative},
                      {"ranks", rank.count},
@@ -198,32 +184,20 @@ Figures step_time_figures(const Report& report) {
           {"simulated", Figures{{"step_time_s", report.step_time}}}};
 }
 
-Figures job_figures(const Scenario& scenario, const Report& report) {
-  const auto owned = owned_cost(scenario, report);
-  return {{"num_gpus", scenario.num_gpus},
-          step_time_figures(report),
+Figures performance_figures(const Report& report) {
+  const bool has_memory = report.facts->has_memory && !report.memory.empty();
+  return {step_time_figures(report),
           throughput_figures(report),
-          report.facts->has_memory ? fullest_stage_figures(report) : Figures(),
-          {"expected_cost_per_step_usd", money_per_step(scenario, report)},
-          {"owned_cost_per_step_usd", owned ? owned->per_step : Datum()},
-          {"rent_per_step_usd", report.rent_per_step},
-          {"energy_per_step_j", report.energy_per_step},
-          {"run", run_figures(scenario, report)},
-          {"evidence", evidence_figures(report)},
-          noted(notes_of(scenario, report))};
+          has_memory ? fullest_stage_figures(report) : Figures(),
+          {"evidence", evidence_figures(report)}};
 }
 
-Datum run_figures(const Scenario& scenario, const Report& report) {
-  if (!report.run) return {};
-  const WholeRun& run = *report.run;
-  Figures figures = {{unit_key(report), run.tokens},
-                     {"dataset_samples", when(scenario.run.counts_epochs(), scenario.run.samples)},
-                     {"epochs", when(scenario.run.counts_epochs(), scenario.run.epochs)},
-                     {"ends", run.ends}};
+Figures duration_figures(const Report& report, const WholeRun& run) {
+  Figures figures = {{unit_key(report), run.tokens}, {"ends", run.ends}};
   if (!run.ends) return figures;
-  const auto owned = owned_cost(scenario, report);
   return figures.add({{"steps", run.steps},
                       {"time_s", run.time},
+                      {"setup_s", run.setup},
                       {"training_s", run.training},
                       {"saving_s", run.saving},
                       {"repeated_s", run.repeated},
@@ -232,11 +206,48 @@ Datum run_figures(const Scenario& scenario, const Report& report) {
                       {"allowance_s", run.allowance},
                       {"goodput", run.goodput()},
                       {"checkpoint_interval_s", run.checkpoint_interval},
-                      {"expected_cost_usd", money_of_training(scenario, report)},
+                      {"energy_j", run.energy}});
+}
+
+Figures trillion_figures(const Scenario& scenario, const Report& report) {
+  const double steps = report.steps_per_trillion_tokens;
+  const auto owned = owned_cost(scenario, report);
+  if (steps == 0) return {};
+  return {{"per_trillion_" + unit_key(report),
+           Figures{{"time_s", report.expected_step_time * steps},
+                   {"expected_cost_usd", money_per_step(scenario, report) * steps},
+                   {"rent_usd", report.rent_per_step * steps},
+                   {"owned_cost_usd", owned ? owned->per_step * steps : Datum()},
+                   {"network_usd", report.network_per_step * steps},
+                   {"electricity_usd", report.electricity_per_step * steps},
+                   {"energy_j", report.energy_per_step * steps},
+                   {"grade", name_of(Grade::kAssumed)}}}};
+}
+
+Figures job_figures(const Scenario& scenario, const Report& report) {
+  const auto owned = owned_cost(scenario, report);
+  return {{"num_gpus", scenario.num_gpus},
+          performance_figures(report),
+          {"expected_cost_per_step_usd", money_per_step(scenario, report)},
+          {"owned_cost_per_step_usd", owned ? owned->per_step : Datum()},
+          {"rent_per_step_usd", report.rent_per_step},
+          {"energy_per_step_j", report.energy_per_step},
+          {"run", run_figures(scenario, report)},
+          noted(notes_of(scenario, report))};
+}
+
+Datum run_figures(const Scenario& scenario, const Report& report) {
+  if (!report.run) return {};
+  const WholeRun& run = *report.run;
+  Figures figures = {duration_figures(report, run),
+                     {"dataset_samples", when(scenario.run.counts_epochs(), scenario.run.samples)},
+                     {"epochs", when(scenario.run.counts_epochs(), scenario.run.epochs)}};
+  if (!run.ends) return figures;
+  const auto owned = owned_cost(scenario, report);
+  return figures.add({{"expected_cost_usd", money_of_training(scenario, report)},
                       {"rent_usd", run.rent},
                       {"owned_cost_usd", owned ? owned->run : Datum()},
-                      {"network_usd", run.network},
-                      {"energy_j", run.energy}});
+                      {"network_usd", run.network}});
 }
 
 Figures hot_link_figures(const HotLink& link) {

@@ -18,6 +18,15 @@ Figures plan_figures(const Plan& plan);
 /// Returns the expected step time with its intervals, and the simulated one.
 Figures step_time_figures(const Report& report);
 
+/// Returns the figures of job_figures() that no price affects: time, throughput and memory.
+Figures performance_figures(const Report& report);
+
+/// Returns the duration of `run`, a run of the step of `report`, with its parts.
+Figures duration_figures(const Report& report, const WholeRun& run);
+
+/// Returns the object "per_trillion_tokens" or "per_trillion_samples".
+Figures trillion_figures(const Scenario& scenario, const Report& report);
+
 /// Returns what every row about a predicted job has: its time, throughput, memory and cost, and its
 /// notes. The scenario's plan is not read, so a search may pass a scenario without a plan.
 Figures job_figures(const Scenario& scenario, const Report& report);

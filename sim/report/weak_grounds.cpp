@@ -80,45 +80,26 @@ std::string partial_amd_node_text(const Scenario& scenario, const Report& report
          "this is not modeled, so prefer 4 or 8 GPUs";
 }
 
-}  // namespace
-
-std::vector<WeakGround> weak_grounds(const Scenario& scenario, const Report& report) {
-  using enum WeakGround::Code;
-  std::vector<WeakGround> grounds = {{kUnfittedGpu, unfitted_gpu_text(scenario, report)},
-                                     {kExposedGradients, exposed_gradients_text(report)},
-                                     {kFewSteps, few_steps_text(report)},
-                                     {kPartialAmdNode, partial_amd_node_text(scenario, report)}};
-  std::erase_if(grounds, [](const WeakGround& ground) { return ground.text.empty(); });
-  return grounds;
+void add_ground(std::vector<Note>& notes, std::string_view code, std::string text) {
+  if (!text.empty()) notes.push_back(warning_note(code, std::move(text)));
 }
 
-std::vector<Note> with_notes(std::vector<Note> notes, std::span<const WeakGround> grounds) {
-  for (const WeakGround& ground : grounds)
-    notes.push_back(warning_note(name_of(ground.code), ground.text));
+}  // namespace
+
+std::vector<Note> notes_of(const Scenario& scenario, const Report& report) {
+  std::vector<Note> notes = report.notes;
+  add_ground(notes, "exposed_gradients", exposed_gradients_text(report));
+  add_ground(notes, "few_steps", few_steps_text(report));
+  add_ground(notes, "partial_amd_node", partial_amd_node_text(scenario, report));
   return notes;
 }
 
-std::vector<Note> notes_of(const Scenario& scenario, const Report& report) {
-  std::vector<WeakGround> grounds = weak_grounds(scenario, report);
-  // Drop the warning that the software stack was calibrated only on other GPU generations
-  // (kUnfittedGpu). stack_warning() already adds it to Report::warnings, along with similar
-  // warnings about precisions and sequence lengths.
-  std::erase_if(grounds, [](const WeakGround& ground) {
-    return ground.code == WeakGround::Code::kUnfittedGpu;
-  });
-  return with_notes(report.notes, grounds);
-}
-
-void write_weak_grounds(JsonWriter& json, std::span<const WeakGround> grounds) {
-  json.key("weak_grounds");
-  json.begin_array();
-  for (const WeakGround& ground : grounds) {
-    json.begin_object(JsonWriter::Layout::kOneLine);
-    json.member("code", name_of(ground.code));
-    json.member("text", ground.text);
-    json.end_object();
-  }
-  json.end_array();
+std::vector<Note> unfitted_gpu_notes(const Scenario& scenario, const Report& report) {
+  std::vector<Note> notes;
+  if (constexpr const char* kCode = "stack_beyond_fit";
+      std::ranges::count(report.notes, kCode, &Note::code) == 0)
+    add_ground(notes, kCode, unfitted_gpu_text(scenario, report));
+  return notes;
 }
 
 }  // namespace stepcast

@@ -101,6 +101,25 @@ TEST(Answer, OnlyAPageRepeatsAPrintedWarning) {
   EXPECT_TRUE(shows_it(Detail::kPage));
 }
 
+TEST(Answer, ARecommendationKeepsTheWarningsOfOtherRowsApart) {
+  Answer answer = two_row_answer();
+  answer.chosen_row = "a";
+  EXPECT_EQ(parsed_figures(to_json(answer)).at("warnings").text(),
+            "the stack is old; b: the run is short");
+  EXPECT_EQ(to_text(document_of(answer, Detail::kUsual)).find("is short"), std::string::npos);
+  EXPECT_NE(to_text(document_of(answer, Detail::kVerbose)).find("is short"), std::string::npos);
+}
+
+TEST(Answer, WarningsHasOnlyAFewOfTheRowsWarningsWithOneCode) {
+  std::vector<Figures> rows;
+  for (const char* text : {"1", "2", "3", "4", "5"})
+    rows.push_back({row_name(text), noted({warning_note("n", text)})});
+  const Figures json =
+      parsed_figures(to_json({.schema = "", .figures = {{"rows", rows}}, .document = {}}));
+  EXPECT_EQ(json.at("warnings").text(), "1; 2; 3");
+  EXPECT_EQ(json.at("coded_notes").list()->size(), 5U);
+}
+
 TEST(Answer, AShortTextCountsTheWarningsThatItOmits) {
   Answer answer = two_row_answer();
   for (const char* text : {"1", "2", "3", "4", "5", "6"})

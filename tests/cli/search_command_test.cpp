@@ -44,8 +44,8 @@ TEST(SearchCommand, FindsAPlanThatPredictTakesAndTimesAlike) {
       {STEPCAST_BINARY, "predict",
        folder.write("s.json", question(R"("hidden_size": 4096)", plan + "}, ")), "--json"});
   ASSERT_EQ(predicted.exit_code, 0) << predicted.err;
-  EXPECT_EQ(parse_json(predicted.out, "stdout").root().member("step_time_s")->as_number(),
-            best.member("step_time_s")->as_number());
+  EXPECT_EQ(parse_json(predicted.out, "stdout").root().member("expected_step_time_s")->as_number(),
+            best.member("expected_step_time_s")->as_number());
 }
 
 TEST(SearchCommand, SaysOnHowManyGpusAPlanFits) {

@@ -6,7 +6,7 @@
 
 #include "sim/apps/choose/offers/decision_text.h"
 #include "sim/apps/choose/offers/offer_files.h"
-#include "sim/apps/choose/offers/offers_text.h"
+#include "sim/apps/choose/offers/offers_answer.h"
 #include "sim/apps/choose/offers/rental.h"
 #include "sim/apps/choose/offers/run_pricing.h"
 #include "sim/apps/choose/offers/size_search.h"
@@ -328,7 +328,7 @@ TEST(CompareOffers, EachClusterHasItsOwnBestPlan) {
                 1e-6);
   }
   const std::string text =
-      to_text(offers_document(comparison, *parse_date("2026-12-01"), Detail::kVerbose));
+      to_text(offers_answer(comparison, *parse_date("2026-12-01")).document(Detail::kVerbose));
   EXPECT_EQ(text.find("USD per day"), std::string::npos) << text;
   EXPECT_NE(text.find("wins below"), std::string::npos) << text;
 }

@@ -5,6 +5,7 @@
 #include <pugixml.hpp>
 #include <sstream>
 
+#include "sim/apps/choose/search/search_answer.h"
 #include "sim/apps/html/pages/compare_page.h"
 #include "sim/apps/html/pages/explain_page.h"
 #include "sim/apps/html/pages/page.h"
@@ -247,7 +248,7 @@ TEST(Pages, ASearchShowsEveryPlanThatItReports) {
   options.top = 3;
   const SearchResult result =
       search({load_open_scenario("gpt-22b-8xa100-selective", kLibrary)}, options);
-  const pugi::xml_document page = parsed(search_page(result));
+  const pugi::xml_document page = parsed(search_page(result, document_of(search_answer(result), Detail::kPage)));
   std::size_t reported = result.own && result.own->found && result.own->found->report ? 1 : 0;
   for (const FoundPlan& found : result.plans) reported += found.report ? 1 : 0;
   EXPECT_EQ(page.select_nodes("(//tbody)[1]/tr").size(), reported);

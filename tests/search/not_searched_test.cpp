@@ -1,7 +1,7 @@
 #include <gtest/gtest.h>
 
 #include "sim/apps/choose/search/plan_space.h"
-#include "sim/apps/choose/search/search_text.h"
+#include "sim/apps/choose/search/search_answer.h"
 #include "sim/plan/stage_plan.h"
 #include "sim/predict/load/load_scenario.h"
 

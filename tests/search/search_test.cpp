@@ -6,7 +6,7 @@
 #include <cstdlib>
 #include <random>
 
-#include "sim/apps/choose/search/search_text.h"
+#include "sim/apps/choose/search/search_answer.h"
 #include "sim/predict/load/load_scenario.h"
 #include "tests/search/random_question.h"
 
@@ -25,7 +25,7 @@ SearchResult searched(const OpenScenario& question, bool exhaustive, Goal goal =
 /// Returns the report of a search, without its counts of examined plans.
 std::string text_of(SearchResult result) {
   result.counts = {};
-  return search_json(result);
+  return to_json(search_answer(result));
 }
 
 /// STEPCAST_QUESTIONS=200 tries more than the suite has time for.

@@ -2,7 +2,7 @@
 #include <gtest/gtest.h>
 
 #include "sim/apps/choose/search/search.h"
-#include "sim/apps/choose/search/search_text.h"
+#include "sim/apps/choose/search/search_answer.h"
 #include "sim/lowering/lower.h"
 #include "sim/predict/load/load_scenario.h"
 #include "sim/program/text.h"
@@ -26,7 +26,7 @@ TEST(SharedPasses, ChangeNoResult) {
        {gpt_22b_on("dgx-a100-80g", 32), gpt_22b_on("dgx-h100", 16), shorter}) {
     const SearchResult alone = search({open}, {.effort = 0.1});
     const SearchResult sharing = search({open}, {.effort = 0.1, .shared_passes = &shared});
-    EXPECT_EQ(search_json(sharing), search_json(alone));
+    EXPECT_EQ(to_json(search_answer(sharing)), to_json(search_answer(alone)));
     EXPECT_EQ(sharing.work, alone.work);
   }
 }
@@ -86,7 +86,7 @@ TEST(NeedsTime, SkipsOnlyASimulationThatDecidesNothing) {
   open.scenario.model.num_layers = 8;
   const SearchResult compared = search({open}, {.effort = 0.2, .needs_time = false});
   EXPECT_FALSE(compared.unrivaled);
-  EXPECT_EQ(search_json(compared), search_json(search({open}, {.effort = 0.2})));
+  EXPECT_EQ(to_json(search_answer(compared)), to_json(search_answer(search({open}, {.effort = 0.2}))));
   ASSERT_GT(compared.plans.size(), 1u);
 
   SearchOptions tiny{.effort = 1e-4};  // Any one simulation exceeds this budget.

@@ -167,8 +167,8 @@ class EveryKindOfQuestion(Answers):
                 self.assertEqual(int(row["DP"]), plan["plan"]["dp"])
             elif row:
                 unit = next(title for title in row if title in ("days", "hours", "min", "s"))
-                self.assert_shows(amount(row[unit], unit), plan["run_time_s"])
-                self.assert_shows(amount(row["expected"]), plan["cost_usd"])
+                self.assert_shows(amount(row[unit], unit), plan["run"]["time_s"])
+                self.assert_shows(amount(row["expected"]), plan["run"]["expected_cost_usd"])
                 self.assert_shows(amount(row["budget for"]), plan["budget_for_usd"])
                 self.assertEqual(row["USD/GPU h"], f"{plan['price_per_gpu_hour_usd']:.2f}")
 
@@ -179,10 +179,9 @@ class EveryKindOfQuestion(Answers):
             self.check_rows(text, result)
         if kind == "offers":
             self.assertTrue(flat.startswith(result["summary"]), text)
-            # With a deadline, the JSON's range has the default confidence of 90 % at each end.
             (low, high, unit), = re.findall(r"\(likely (\S+) to (\S+) (\w+)\)", result["summary"])
-            for shown, key in ((low, "days_low"), (high, "days_high")):
-                self.assert_shows(amount(shown, unit), 86400 * result["plans"][0][key])
+            for shown, key in ((low, "time_p10_s"), (high, "time_p90_s")):
+                self.assert_shows(amount(shown, unit), result["plans"][0]["run"][key])
         elif kind in ("search", "tuning"):
             self.check_step(flat, result["plans"][0] if kind == "search" else result["predictions"][result["chosen"]])
         elif kind in ("rl", "explanation"):
@@ -275,8 +274,8 @@ class Recommendations(Answers):
     def test_a_fixed_size_and_a_commitment_are_paid_in_full(self) -> None:
         question = f"search {SMALL} --tokens 30B --deadline 9d --offers quotes.csv"
         plans = {plan["offer"].split()[0]: plan for plan in self.json(question)["plans"]}
-        self.assertAlmostEqual(plans["alpha"]["cost_usd"], 1.90 * 16 * 8760, places=3)
-        self.assertAlmostEqual(plans["gamma"]["cost_usd"], 1.10 * 8 * 730, places=3)
+        self.assertAlmostEqual(plans["alpha"]["run"]["expected_cost_usd"], 1.90 * 16 * 8760, places=3)
+        self.assertAlmostEqual(plans["gamma"]["run"]["expected_cost_usd"], 1.10 * 8 * 730, places=3)
         self.assertEqual(plans["alpha"]["num_gpus"], 16)
         self.text(f"{question} --row {plans['beta']['row']} -o beta.json")
         topology = json.loads((self.folder / "beta.json").read_text())["topology"]

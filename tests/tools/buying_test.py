@@ -2,6 +2,7 @@
 
 STEPCAST_QUESTIONS=10 compares all questions of GRID_QUESTIONS with their exhaustive grids, which takes minutes.
 """
+import csv
 import json
 import os
 import pathlib
@@ -61,7 +62,7 @@ class Buying(unittest.TestCase):
                 ratio = ours["score_usd"] / best["score_usd"]
                 print(f"{ratio:.3f}", *(f"{c['num_gpus']} {c['offer']}" for c in (ours, best)), question, flush=True)
                 self.assertLessEqual(ratio, 1 + found["margin"])
-                self.assertLessEqual(ours["days_high"], found["deadline_days"])
+                self.assertLessEqual(ours["run"]["time_at_confidence_s"], 86400 * found["deadline_days"])
 
     def test_predict_confirms_the_saved_choice(self) -> None:
         line = LORA + self.offers(THREE) + " --deadline 3h --confidence 95 --allowance 0 -o best.json"
@@ -70,16 +71,19 @@ class Buying(unittest.TestCase):
         step = json.loads(self.stepcast("predict best.json --json").stdout)
         self.assertEqual(step["num_gpus"], choice["num_gpus"])
         self.assertGreater(answer["purchase"]["capital_usd"], 50_000)
-        self.assertAlmostEqual(step["run"]["time_s"] / 86400 / choice["days"], 1, places=5)
-        self.assertAlmostEqual(step["run"]["rent_usd"] / choice["cost_usd"], 1, places=5)
+        run = choice["run"]
+        for key in "time_s", "setup_s", "steps", "expected_cost_usd":
+            self.assertAlmostEqual(step["run"][key] / run[key], 1, places=5, msg=key)
+        for key in "expected_step_time_s", "expected_tokens_per_s", "expected_mfu", "expected_cost_per_step_usd":
+            self.assertAlmostEqual(step[key] / choice[key], 1, places=5, msg=key)
         # The 95th percentile is the end of the step's 90 % interval, since this run hardly ever fails.
-        setup = choice["setup_s"] / 86400
-        self.assertAlmostEqual((choice["days_high"] - setup) / (choice["days"] - setup),
+        self.assertEqual(run["time_at_confidence_s"], run["time_high_s"])
+        self.assertAlmostEqual((run["time_high_s"] - run["setup_s"]) / (run["time_s"] - run["setup_s"]),
                                step["step_time_high_s"] / step["expected_step_time_s"], places=2)
 
     def test_the_probability_at_the_end_of_the_range_is_the_confidence(self) -> None:
         line = LORA + " --topology dgx-h100 --gpus 4"
-        days = self.search(line + " --deadline 9d")["recommendation"]["days_high"]
+        days = self.search(line + " --deadline 9d")["recommendation"]["run"]["time_at_confidence_s"] / 86400
         answer = self.search(f"{line} --deadline {days}d --confidence 99", 4)
         self.assertIsNone(answer["recommendation"])
         self.assertAlmostEqual(answer["closest"]["probability"], 0.9, places=4)
@@ -87,19 +91,21 @@ class Buying(unittest.TestCase):
 
     def test_failures_lengthen_and_widen_the_range(self) -> None:
         line = LORA + " --topology h100 --gpus 8 --deadline 9d --setup-time 0 --set run.restart=2h --set run.failures="
-        calm, failing = (self.search(line + rate)["recommendation"] for rate in ("0", "4"))
+        calm, failing = (self.search(line + rate)["recommendation"]["run"] for rate in ("0", "4"))
         # A failure every 6 hours with restarts of 2 hours lengthens a run by exp(1/3) = 1.4.
-        self.assertGreater(failing["days"], 1.39 * calm["days"])
-        self.assertGreater(failing["days_high"] / failing["days"], 1.1 * calm["days_high"] / calm["days"])
+        self.assertGreater(failing["time_s"], 1.39 * calm["time_s"])
+        self.assertGreater(failing["time_p90_s"] / failing["time_s"], 1.1 * calm["time_p90_s"] / calm["time_s"])
 
     def test_a_budget_alone_buys_speed_only_if_time_has_a_value(self) -> None:
         line = SMALL + " --topologies dgx-h100 --price 3"
         usual, limited, hurried = (self.search(line + flags)["recommendation"] for flags in (
             "", " --budget 1M --csv rows.csv", " --budget 1M --value-per-day 10k"))
         self.assertEqual(limited["score_usd"], usual["score_usd"])
-        self.assertLess(hurried["days"], limited["days"])
-        self.assertAlmostEqual(limited["budget_for_usd_days"] / limited["budget_for_usd"], limited["days"], places=4)
-        self.assertIn(",budget_for_usd_days,score_usd,allowance_s\n", (self.folder / "rows.csv").read_text())
+        self.assertLess(hurried["run"]["time_s"], limited["run"]["time_s"])
+        self.assertLess(hurried["budget_for_usd"], hurried["score_usd"])
+        first = next(csv.DictReader((self.folder / "rows.csv").read_text().splitlines()))
+        for key in "expected_step_time_s", "budget_for_usd", "score_usd":
+            self.assertAlmostEqual(float(first[key]) / limited[key], 1, places=5, msg=key)
         self.assertEqual(self.search(line + " --budget 1", 4)["closest"]["reason"], "exceeds the budget")
 
     def test_the_default_answer_is_short_and_has_the_cheapest_row(self) -> None:
@@ -111,8 +117,25 @@ class Buying(unittest.TestCase):
             self.assertLessEqual(len(f"{lead} {footer}".split()), 120, text)
             self.assertNotIn("score", text)
             rows = [row for row in self.search(line)["plans"] if "refused" not in row]
-            self.assertIn(min(rows, key=lambda row: (row["cost_usd"], row["days"]))["label"], table)
+            cheapest = min(rows, key=lambda row: (row["run"]["expected_cost_usd"], row["run"]["time_s"]))
+            self.assertIn(cheapest["label"], table)
         self.assertRegex(lead, r"(?s)master weights.*days old.*--verbose has \d more cautions")
+
+    def test_the_caveats_of_each_row_are_notes_and_only_those_of_the_first_are_in_the_short_text(self) -> None:
+        line = f"{SMALL} --gpus 8 --topologies h100,mi325x --price 2,9 --today 2026-06-01"
+        answer = self.search(line + " --csv rows.csv --report page.html")
+        notes = {note["code"]: note for note in answer["coded_notes"]}
+        rows = list(csv.DictReader((self.folder / "rows.csv").read_text().splitlines()))
+        short, verbose = (" ".join(self.stepcast(f"search {line} {more}").stdout.split()) for more in ("", "--verbose"))
+        self.assertEqual(answer["recommendation"]["warnings"], [])
+        for code in "needs_rocm", "few_runs":
+            text = notes[code]["text"].removeprefix("row 2: ")
+            self.assertEqual(notes[code]["rows"], ["row 2"])
+            self.assertIn("row 2: " + text, answer["warnings"])
+            self.assertIn(text, answer["plans"][1]["warnings"])
+            self.assertEqual([text in row["warnings"] for row in rows], [False, True])
+            self.assertIn(text, (self.folder / "page.html").read_text())
+            self.assertEqual((text in short, text in verbose), (False, True))
 
     def test_only_the_deadline_that_applies_is_noted(self) -> None:
         line = f"search {SMALL} {self.offers(['h100,dgx-h100,on_demand,2.8,,2'])} --budget "
@@ -124,8 +147,8 @@ class Buying(unittest.TestCase):
         line = "--model qwen3-0.6b --rl --rl-steps 200 --topologies h100 --deadline 60d --value-per-day "
         rows = self.search(line + "2k")["plans"]
         cheapest = self.search(line + "0")["recommendation"]
-        self.assertGreater(rows[0]["cost_usd"], 1.1 * cheapest["cost_usd"])
-        self.assertEqual(min(row["cost_usd"] for row in rows), cheapest["cost_usd"])
+        self.assertGreater(rows[0]["run"]["expected_cost_usd"], 1.1 * cheapest["run"]["expected_cost_usd"])
+        self.assertEqual(min(row["run"]["expected_cost_usd"] for row in rows), cheapest["run"]["expected_cost_usd"])
 
     def test_a_rented_network_has_one_price_per_gpu_hour_in_a_purchase_and_its_prediction(self) -> None:
         (self.folder / "t.json").write_text(json.dumps(
@@ -134,7 +157,7 @@ class Buying(unittest.TestCase):
         for gpus in 8, 64:
             row = self.search(f"{SMALL} --topologies t.json --gpus {gpus} --effort 0.02 -o s{gpus}.json")["plans"][0]
             run = json.loads(self.stepcast(f"predict s{gpus}.json --json").stdout)["run"]
-            self.assertAlmostEqual((run["rent_usd"] + run["network_usd"]) / row["cost_usd"], 1, places=5)
+            self.assertAlmostEqual((run["rent_usd"] + run["network_usd"]) / row["run"]["expected_cost_usd"], 1, 5)
             shares.append(run["network_usd"] / run["rent_usd"])
         self.assertAlmostEqual(shares[0] / shares[1], 1, places=5)
 
@@ -171,7 +194,7 @@ class Buying(unittest.TestCase):
         alone, among = (self.search(f"{SMALL} --deadline 12h --topologies {names}")["plans"]
                         for names in ("h100", "b200,h100"))
         h100 = next(plan for plan in among if plan["topology"] == "dgx-h100")
-        self.assertEqual((h100["num_gpus"], h100["cost_usd"]), (alone[0]["num_gpus"], alone[0]["cost_usd"]))
+        self.assertEqual((h100["num_gpus"], h100["run"]), (alone[0]["num_gpus"], alone[0]["run"]))
 
     def test_predict_gives_a_saved_row_the_bill_of_its_terms(self) -> None:
         common = {"name": "x", "topology": "dgx-h100", "price_per_gpu_hour": "2 USD/h",
@@ -183,10 +206,10 @@ class Buying(unittest.TestCase):
             (self.folder / "offer.json").write_text(json.dumps({**common, **terms}))
             row = self.search(f"{SMALL} --gpus 4 --offers offer.json -o {number}.json")["recommendation"]
             run = json.loads(self.stepcast(f"predict {number}.json --json").stdout)["run"]
-            self.assertAlmostEqual(run["rent_usd"] / row["cost_usd"], 1, places=5, msg=terms)
-            self.assertAlmostEqual(run["time_s"] / row["run_time_s"], 1, places=5, msg=terms)
+            self.assertAlmostEqual(run["rent_usd"] / row["run"]["expected_cost_usd"], 1, places=5, msg=terms)
+            self.assertAlmostEqual(run["time_s"] / row["run"]["time_s"], 1, places=5, msg=terms)
             if number == 0:
-                self.assertAlmostEqual(row["cost_usd"], 16 * (730 * 2 + 100))
+                self.assertAlmostEqual(row["run"]["expected_cost_usd"], 16 * (730 * 2 + 100))
         self.assertIn("billed for 30.4 days", " ".join(self.stepcast("predict 0.json").stdout.split()))
         moved = self.stepcast("predict 0.json --topology h200")
         self.assertIn("left out: the scenario's rent", moved.stderr)
@@ -204,16 +227,16 @@ class Buying(unittest.TestCase):
     def test_an_impossible_deadline_buys_no_useless_gpus(self) -> None:
         answer = self.search(SMALL + " --topology h100 --deadline 1h --setup-time 2h", 4)
         self.assertLessEqual(answer["closest"]["num_gpus"], 64)
-        self.assertIn("The setup alone takes 2 h", " ".join(answer["cautions"]))
+        self.assertIn("The setup alone takes 2 h", " ".join(answer["warnings"]))
 
     def test_a_run_pays_for_its_setup_and_the_least_rental(self) -> None:
         line = "--model llama3.2-1b --tokens 1e8 --global-batch-size 128 --topology h100 --price 3 --deadline 1d"
         line += " --gpus "
         bare, set_up, usual = (self.search(line + flags)["recommendation"] for flags in (
             "16 --setup-time 0 --min-rental 0", "16 --setup-time 20min --min-rental 0", "16"))
-        self.assertAlmostEqual(set_up["run_time_s"] - bare["run_time_s"], 1200, places=3)
-        self.assertAlmostEqual(set_up["cost_usd"] - bare["cost_usd"], 16 * 3 / 3, places=3)
-        self.assertEqual((usual["setup_s"], usual["cost_usd"]), (1800, 16 * 3))
+        self.assertAlmostEqual(set_up["run"]["time_s"] - bare["run"]["time_s"], 1200, places=3)
+        self.assertAlmostEqual(set_up["run"]["expected_cost_usd"] - bare["run"]["expected_cost_usd"], 16 * 3 / 3, 3)
+        self.assertEqual((usual["run"]["setup_s"], usual["run"]["expected_cost_usd"]), (1800, 16 * 3))
         self.assertIn("such as", self.stepcast(f"search {line}8 --setup-time 5", 2).stderr)
 
     def test_whole_nodes_and_trays_are_billed(self) -> None:
@@ -225,7 +248,8 @@ class Buying(unittest.TestCase):
     def test_a_reader_can_recompute_the_ranking(self) -> None:
         for question in SMALL + " --deadline 2d", "--model llama3-8b --tokens 1T --deadline 90d":
             rows = [row for row in self.search(question + " --topologies h100")["plans"] if row["meets_limits"]]
-            scores = [row["budget_for_usd"] + row["days"] * max(24, row["budget_for_usd"] / 1000) for row in rows]
+            scores = [row["budget_for_usd"] + row["run"]["time_s"] / 86400 * max(24, row["budget_for_usd"] / 1000)
+                      for row in rows]
             self.assertEqual(scores, sorted(scores))
             for row, score in zip(rows, scores):
                 self.assertAlmostEqual(row["score_usd"] / score, 1, places=6)
@@ -233,15 +257,16 @@ class Buying(unittest.TestCase):
     def test_hours_are_not_traded_for_cents(self) -> None:
         line = "--model llama3.2-1b --tokens 1B --topology rtx4090-8 --deadline 9d"
         usual, cheapest = (self.search(line + flags)["recommendation"] for flags in ("", " --value-per-day 0"))
-        self.assertLess(usual["days"], cheapest["days"] / 2)
-        self.assertLess(usual["cost_usd"] - cheapest["cost_usd"], 24 * (cheapest["days"] - usual["days"]))
+        self.assertLess(usual["run"]["time_s"], cheapest["run"]["time_s"] / 2)
+        self.assertLess(usual["run"]["expected_cost_usd"] - cheapest["run"]["expected_cost_usd"],
+                        (cheapest["run"]["time_s"] - usual["run"]["time_s"]) / 3600)
 
     def test_a_size_that_is_not_rented_is_named(self) -> None:
         line = "--model llama3.2-1b --tokens 100B --deadline 2d --allowance 0"
         left_out = {cluster["topology"]: cluster for cluster in self.search(line)["left_out"]}
         self.assertEqual([left_out["a100-40g-8x200"][key] for key in ("reason", "rented_up_to")], ["too_few_rented", 8])
         self.assertIn("Left out: clusters of", self.stepcast(f"search {line} --verbose").stdout)
-        self.assertIn("up to 8 GPUs", " ".join(self.search(line + " --topologies a100-40g-8x200")["cautions"]))
+        self.assertIn("up to 8 GPUs", " ".join(self.search(line + " --topologies a100-40g-8x200")["warnings"]))
 
     def test_a_gpu_without_bf16_is_compared_and_saved_in_fp16(self) -> None:
         answer = self.search(LORA + " --gpus 1 --topologies h100,v100 --price 9,0.01 --value-per-day 0 -o best.json")
@@ -258,8 +283,8 @@ class Buying(unittest.TestCase):
 
     def test_weak_grounds_stand_beside_the_winner(self) -> None:
         line = "--model qwen3-0.6b --lora --samples 640 --global-batch-size 64 --topologies mi300x --gpus 1"
-        codes = [ground["code"] for ground in self.search(line)["weak_grounds"]]
-        self.assertEqual(codes, ["unfitted_gpu", "few_steps"])
+        codes = [note["code"] for note in self.search(line)["coded_notes"]]
+        self.assertLessEqual({"stack_beyond_fit", "few_steps", "needs_rocm"}, set(codes))
         self.assertEqual(self.stepcast(f"search {line} --verbose").stdout.split("\n\n")[0].count("Warning: "), 2)
 
     def test_an_answer_without_a_choice_says_how_it_ranks_and_what_it_left_out(self) -> None:
@@ -285,8 +310,8 @@ class Buying(unittest.TestCase):
     def test_an_impossible_question_says_what_the_deadline_needs_and_the_budget_buys(self) -> None:
         line = SMALL + " --topology dgx-h100 --price 3 --deadline 12h --setup-time 0"
         needed = self.search(line)["recommendation"]
-        answer = self.search(f"{line} --budget {needed['cost_high_usd'] / 10}", 4)
-        self.assertEqual(answer["closest"]["cost_usd"], needed["cost_usd"])
+        answer = self.search(f"{line} --budget {needed['run']['cost_at_confidence_usd'] / 10}", 4)
+        self.assertEqual(answer["closest"]["run"]["expected_cost_usd"], needed["run"]["expected_cost_usd"])
         self.assertRegex(answer["summary"], r"The deadline needs .* buys about 10 % of the run, or 1(\.0\d)? B tokens")
         # The least rental costs 24 h * 3 USD/h.
         line = SMALL + " --topology dgx-h100 --price 3 --gpus 1 --min-rental 24h --budget 70"
@@ -301,8 +326,9 @@ class Buying(unittest.TestCase):
             percent, flags = re.findall(r"saves (\d+) %.* with (--[^,]*?)(?:, if .*)?\.$", text)[0]
             asked = line.replace("--topologies h100", "") if "--topologies" in flags else line
             asked = asked.replace(" --set training.batching=padded", "") if "--packing" in flags else asked
-            cost = self.search(f"{asked} {flags} --value-per-day 0")["recommendation"]["cost_usd"]
-            self.assertLess(cost / answer["recommendation"]["cost_usd"], 1.05 - int(percent) / 100, text)
+            cost = self.search(f"{asked} {flags} --value-per-day 0")["recommendation"]["run"]["expected_cost_usd"]
+            self.assertLess(cost / answer["recommendation"]["run"]["expected_cost_usd"], 1.05 - int(percent) / 100,
+                            text)
 
     def test_it_tells_a_limiting_batch_from_limited_hardware(self) -> None:
         line = LORA + " --deadline 1h --global-batch-size 8"
@@ -369,8 +395,9 @@ class Buying(unittest.TestCase):
             file.write_text(json.dumps({**json.loads(file.read_text()), "measured": {"step_time": f"{1.2 * step} s"}}))
         (self.folder / "probes/device-profile.log").touch()  # Its profile must not reach the other cluster.
         after = self.search(line + " --measured probes")["recommendation"]
-        self.assertAlmostEqual(after["days"] / before["days"], 1.2, delta=0.1)
-        self.assertLess(after["days_high"] / after["days_low"], before["days_high"] / before["days_low"])
+        self.assertAlmostEqual(after["run"]["time_s"] / before["run"]["time_s"], 1.2, delta=0.1)
+        self.assertLess(after["run"]["time_p90_s"] / after["run"]["time_p10_s"],
+                        before["run"]["time_p90_s"] / before["run"]["time_p10_s"])
         (self.folder / "run.log").write_text("{'train_runtime': 10}")
         self.assertIn("which of the compared", self.stepcast(f"search {line} --measured run.log", 3).stderr)
 

@@ -116,7 +116,7 @@ class Records(unittest.TestCase):
         self.assertEqual(self.json("predict best.json")["simulated"]["step_time_s"], best["simulated"]["step_time_s"])
         counts = ",".join(str(8 * nodes) for nodes in (1, 2, 3, 4, 5, 6, 7, 8, 10, 12, 14, 16))
         grid = self.json(f"search in/ddp.json --tokens 1T --deadline 3d --gpus {counts} --topologies h100,h200")
-        self.assertLessEqual(best["money_usd"], grid["plans"][0]["money_usd"])
+        self.assertLessEqual(best["run"]["expected_cost_usd"], grid["plans"][0]["run"]["expected_cost_usd"])
         self.assertTrue(any("capture it again on this cluster" in choice.get("refused", "") for choice in found))
 
     def test_a_search_says_that_it_ignores_a_failed_run(self) -> None:
@@ -134,7 +134,7 @@ class Records(unittest.TestCase):
         rows = self.json(line + "--value-per-day 100k")["plans"]
         captured, = self.json(line + "--gpus 8")["plans"]
         self.assertGreater(rows[0]["num_gpus"], 16)
-        self.assertLessEqual(min(row["money_usd"] for row in rows), captured["money_usd"])
+        self.assertLessEqual(min(row["run"]["expected_cost_usd"] for row in rows), captured["run"]["expected_cost_usd"])
 
     def test_timed_operators_replace_the_models_and_narrow_the_interval(self) -> None:
         lines = gzip.decompress((self.folder / "in/ddp.capture.gz").read_bytes()).decode().splitlines()

@@ -29,7 +29,10 @@ def answer(command: str, *more: object) -> dict[str, Any]:
 
 
 def codes(result: dict[str, Any]) -> list[str]:
-    return [ground["code"] for ground in result["weak_grounds"]]
+    """Returns the codes of the weak grounds of a prediction, or of the plan that a search recommends."""
+    grounds = "stack_beyond_fit exposed_gradients few_steps partial_amd_node no_master_weights escapes_cpu_limit"
+    return [note["code"] for note in result["coded_notes"]
+            if note["code"] in grounds.split() and note["text"] in result.get("plans", [result])[0]["warnings"]]
 
 
 class DefaultBatch(unittest.TestCase):
@@ -92,7 +95,7 @@ class DefaultPlan(unittest.TestCase):
 class WeakGrounds(unittest.TestCase):
     def test_each_is_stated_once_by_predict_and_search(self) -> None:
         cases = {
-            "unfitted_gpu": ("fitted on", f"{SMALL} --topology mi300x --gpus 1 --samples 10k"),
+            "stack_beyond_fit": ("fitted on", f"{SMALL} --topology mi300x --gpus 1 --samples 10k"),
             "few_steps": ("only 13 optimizer steps", f"{SMALL} --topology 4090 --samples 800 --global-batch-size 64"),
             "partial_amd_node": ("RCCL", "--model gpt2-small --topology mi355x --gpus 6 --stack primus-megatron"),
             "exposed_gradients": ("waits for gradients", "--model llama3.2-1b --topology h100 --gpus 16 --network tcp "
@@ -103,7 +106,8 @@ class WeakGrounds(unittest.TestCase):
                 with self.subTest(code=code, command=command):
                     result = answer(f"{command} {flags}")
                     self.assertEqual([other for other in codes(result) if other != "no_master_weights"], [code])
-                    self.assertEqual(sum(words in warning for warning in result["warnings"]), 1)
+                    own = result.get("plans", [result])[0]["warnings"]
+                    self.assertEqual(sum(words in warning for warning in own), 1)
                     self.assertEqual(screen(f"{command} {flags}").count(words), 1)
 
     def test_gathers_from_a_secondary_group_are_waits_for_weights(self) -> None:

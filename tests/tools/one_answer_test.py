@@ -150,7 +150,7 @@ class OneAnswer(unittest.TestCase):
         bought = json.loads(q.run("predict", "bought.json", "--json"))
         self.near(choice["expected_step_time_s"], bought["expected_step_time_s"], 1e-6)
         self.assertIn(f"MFU of {100 * bought['expected_mfu']:.0f} %", " ".join(q.text(*buying, "900d").split()))
-        even = q.json(*buying, f"{choice['run_time_s'] / 3600}h")["plans"][0]
+        even = q.json(*buying, f"{choice['run']['time_s'] / 3600}h")["plans"][0]
         self.assertAlmostEqual(even["probability"], 0.5, delta=0.01)
 
     def test_tune_probe_and_jobs(self) -> None:

@@ -36,10 +36,10 @@ class OneBill(unittest.TestCase):
             with self.subTest(gpus=gpus):
                 row = self.purchase(OWNED, f"--gpus {gpus}")
                 step = self.answer("predict row.json")
-                self.assertAlmostEqual(step["run"]["owned_cost_usd"] / row["cost_usd"], 1, 6)
-                self.assertAlmostEqual(step["run"]["time_s"] / row["run_time_s"], 1, 6)
+                self.assertAlmostEqual(step["run"]["owned_cost_usd"] / row["run"]["expected_cost_usd"], 1, 6)
+                self.assertAlmostEqual(step["run"]["time_s"] / row["run"]["time_s"], 1, 6)
                 plan = self.answer("search row.json")["plans"][0]
-                self.assertAlmostEqual(plan["run_owned_cost_usd"] / row["cost_usd"], 1, 6)
+                self.assertAlmostEqual(plan["run"]["owned_cost_usd"] / row["run"]["expected_cost_usd"], 1, 6)
                 parts = self.answer(f"topology cluster.json --gpus {gpus}")
                 electricity = step["electricity_per_step_usd"] * 3600 / step["expected_step_time_s"]
                 self.assertAlmostEqual((parts["owned_cost_usd_per_h"] + electricity) / gpus,
@@ -79,7 +79,8 @@ class OneBill(unittest.TestCase):
 
     def test_groups_of_nodes_and_spares_are_billed_as_they_are_used(self) -> None:
         row = self.answer(f"search {JOB} --topologies a100-and-h100 --gpus 8 -o row.json")["plans"][0]
-        self.assertAlmostEqual(self.answer("predict row.json")["run"]["rent_usd"] / row["cost_usd"], 1, 6)
+        rent = self.answer("predict row.json")["run"]["rent_usd"]
+        self.assertAlmostEqual(rent / row["run"]["expected_cost_usd"], 1, 6)
         self.assertAlmostEqual(self.purchase(OWNED, "--gpus 16 --set run.spare_nodes=2")["capital_usd"],
                                self.purchase(OWNED, "--gpus 32")["capital_usd"], 2)
         spared = self.answer("search --model gpt2-small --tokens 1B --topologies h100 --gpus 9 --set run.spare_nodes=2")
@@ -99,8 +100,9 @@ class OneBill(unittest.TestCase):
         bare = self.purchase(rented, "--gpus 8 --setup-time 0 --allowance 0")
         self.assertEqual(bare["allowance_s"], 0)
         stated = self.purchase(rented, "--gpus 8 --setup-time 0 --allowance 50%")
-        self.assertAlmostEqual(stated["cost_usd"] / bare["cost_usd"], 1.5, 6)
-        self.assertAlmostEqual(self.answer("predict row.json")["run"]["rent_usd"] / stated["cost_usd"], 1, 6)
+        self.assertAlmostEqual(stated["run"]["expected_cost_usd"] / bare["run"]["expected_cost_usd"], 1.5, 6)
+        rent = self.answer("predict row.json")["run"]["rent_usd"]
+        self.assertAlmostEqual(rent / stated["run"]["expected_cost_usd"], 1, 6)
         self.assertIn("plus 50 % for delays", " ".join(self.run_command("predict row.json").stdout.split()))
         for unclear in "0.3", "much", "2000":
             self.assertEqual(self.run_command(f"predict row.json --allowance {unclear}").returncode, 2)

@@ -76,18 +76,20 @@ class OwnTimes(Case):
         seconds = self.time("job.json " + DEVICE)
         self.stepcast(f"predict job.json {DEVICE} --measured {seconds}s -o saved.json")
         question = "search saved.json --set device_profile=null --tokens 1B --effort 0.02 --topologies dgx-h100"
-        alone, compared = ({row["topology"]: row["days"] for row in self.answer(question + more)["plans"]}["dgx-h100"]
+        alone, compared = ({row["topology"]: row["run"]["time_s"] / 86400
+                            for row in self.answer(question + more)["plans"]}["dgx-h100"]
                            for more in ("", ",dgx-h200"))
         self.assertAlmostEqual(compared / alone, 1, delta=0.02)
         self.write("mine.json", {"like": "dgx-h100", "name": "mine", "device_profile": "./gpu.json"})
-        rivaled = {row["topology"]: row["days"] for row in self.answer(question + ",./mine.json")["plans"]}
+        rivaled = {row["topology"]: row["run"]["time_s"] / 86400
+                   for row in self.answer(question + ",./mine.json")["plans"]}
         self.assertAlmostEqual(rivaled["dgx-h100"] / alone, 1, delta=0.02)
         self.stepcast(question.replace("dgx-h100", "./mine.json") + " -o row.json")
         self.assertEqual(*(json.loads((self.folder / name).read_text())["stack"]["measured_runs"]
                            for name in ("saved.json", "row.json")))
 
     def days(self, question: str) -> dict[str, float]:
-        return {row["topology"]: row["days"]
+        return {row["topology"]: row["run"]["time_s"] / 86400
                 for row in self.answer(f"search {question} --tokens 1B --effort 0.02")["plans"]}
 
     def test_a_compared_profile_applies_to_its_gpu(self) -> None:

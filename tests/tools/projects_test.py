@@ -29,10 +29,11 @@ def purchase(project: Json) -> Json:
                               capture_output=True, text=True)
     assert done.returncode == 0, done.stderr
     row: Json = json.loads(done.stdout)["plans"][0]
-    return {"real": project["days"], "held_out": project.get("held_out", False), "stepcast": row["days"],
-            "no allowance": row["days"] - row["allowance_s"] / 86400, "6ND": project["days_by_6nd"],
-            "covered": project["days"] / row["days"] <= row["budget_for_usd"] / row["cost_usd"],
-            "inside": row["days_low"] <= project["days"] <= row["days_high"]}
+    run, real = row["run"], 86400 * project["days"]
+    return {"real": project["days"], "held_out": project.get("held_out", False), "stepcast": run["time_s"] / 86400,
+            "no allowance": (run["time_s"] - run["allowance_s"]) / 86400, "6ND": project["days_by_6nd"],
+            "covered": real / run["time_s"] <= row["budget_for_usd"] / run["expected_cost_usd"],
+            "inside": run["time_low_s"] <= real <= run["time_high_s"]}
 
 
 def errors(rows: list[Json], method: str) -> list[float]:

@@ -251,7 +251,7 @@ class QuestionsWithoutAScenario(unittest.TestCase):
                                 confidence=80, topologies="h100")
         line = "search --model qwen3-0.6b --tokens 1e9 --deadline 1d --budget 1000 --confidence 80 --topologies h100"
         self.assertEqual(found, printed(*line.split(), "--json"))
-        self.assertLessEqual(found.best.days_high, 1)
+        self.assertLessEqual(found.best.run.time_at_confidence_s, 86400)
         self.assertIn(found.summary, str(found))
 
     def test_a_comparison_without_a_winner_raises_its_result(self) -> None:

@@ -600,7 +600,8 @@ class Rl(unittest.TestCase):
         line = f"search {QUESTION} --topologies h100 --rl-steps 1000 --deadline "
         slow, fast = (self.answer(line + deadline)["recommendation"] for deadline in ("9d", "20h -o best.json"))
         self.assertGreater(fast["num_gpus"], slow["num_gpus"])
-        self.assertAlmostEqual(self.answer("predict best.json")["run"]["rent_usd"] / fast["cost_usd"], 1, places=4)
+        rent = self.answer("predict best.json")["run"]["rent_usd"]
+        self.assertAlmostEqual(rent / fast["run"]["expected_cost_usd"], 1, places=4)
 
     def test_the_page_shows_the_figures_of_each_phase(self) -> None:
         answer = self.answer(f"predict {QUESTION} --topology h100 --report page.html")

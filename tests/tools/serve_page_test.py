@@ -261,7 +261,18 @@ class PageTest(ServerCase):
                 best, pasted = direct.get("plans", [direct])[0], self.terminal_answer()
                 self.assertIn(step_text(best), self.text("#headline"))
                 self.assertEqual((pasted["simulated"]["step_time_s"], pasted["run"]["rent_usd"]),
-                                 (best["simulated"]["step_time_s"], best.get("run_rent_usd") or best["run"]["rent_usd"]))
+                                 (best["simulated"]["step_time_s"], best["run"]["rent_usd"]))
+
+    def test_a_warning_is_shown_with_a_prediction_a_plan_search_a_purchase_and_a_script(self) -> None:
+        self.begin()
+        job = "job=pretrain&model=smollm2-135m&stack=megatron-core&tokens=1B&seq-len=1k"
+        given = "cluster=given&topology=mi300x&gpus=1"
+        for question, place in ((f"{given}&ask=predict", "#report"), (f"{given}&ask=search", "#report"),
+                                (f"{given}&ask=predict&view=launch", "#warnings"),
+                                ("cluster=find&vendor=amd&deadline=2d&ask=search", "#report")):
+            with self.subTest(question):
+                self.visit(f"{self.origin}/#{job}&{question}")
+                self.assertIn('stack "megatron-core" was fitted', self.text(place))
 
     def test_a_served_plan_with_dp_is_edited_and_an_owned_cluster_has_a_cost(self) -> None:
         job = {"model": "gpt2-small", "topology": "dgx-h100", "stack": "megatron-core", "plan": {},
@@ -366,7 +377,7 @@ class PageTest(ServerCase):
         assert promised
         self.click("[slot=saving]")
         rows = [row for row in self.terminal_answer()["plans"] if row["label"] == first["label"]]
-        self.assertLess(rows[0]["cost_usd"], 1.01 * float(promised[1]))
+        self.assertLess(rows[0]["run"]["expected_cost_usd"], 1.01 * float(promised[1]))
 
     def test_a_quote_keeps_the_rest_of_the_catalog_and_its_sizes(self) -> None:
         self.begin()

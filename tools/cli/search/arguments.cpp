@@ -1,5 +1,7 @@
 #include "tools/cli/search/arguments.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <utility>
 
@@ -270,33 +272,46 @@ std::size_t SearchArguments::selected_row(std::size_t recommended, std::size_t r
   return static_cast<std::size_t>(row - 1);
 }
 
-void SearchArguments::print_answer(Document document, std::optional<std::size_t> selected,
+void SearchArguments::print_answer(Answer answer, std::optional<std::size_t> selected,
                                    const Workload& asked, const Scenario* trainer,
                                    bool is_brief) const {
   const bool is_saved = selected && !output.empty() && output != "-";
-  if (selected) {
+  const auto add_ending = [&](Document& document) {
     const bool launches = asked.kind() == WorkloadKind::kRl || script.can_export(asked, trainer);
-    const std::string name = "row " + std::to_string(*selected + 1);
     std::vector<std::string> words =
         typed_command("search", *declared, {kOutputGroup, kLaunchGroup});
     // Repeat --top and --variants in the suggested command, so that its result rows are numbered
     // the same way.
-    if (declared->is_given("--top")) words.push_back("--top " + std::to_string(top));
+    if (declared->is_given("--top")) words.push_back(fmt::format("--top {}", top));
     if (variants) words.emplace_back("--variants");
-    if (row > 0) words.push_back("--row " + std::to_string(row));
+    if (row > 0) words.push_back(fmt::format("--row {}", row));
     words.push_back("-o " + unused_file_name("best", ".json"));
+    if (is_saved) words = {"stepcast predict", pasteable(output)};
+    const std::string name = fmt::format("row {}", *selected + 1);
     add_next_command(
-        document, is_saved ? "Saved " + name + ". Predict it" : "Save " + name,
-        is_saved ? std::vector<std::string>{"stepcast predict", pasteable(output)} : words,
-        is_brief
-            ? std::string("--verbose, --row N") + (launches ? ", --launch" : "") + ", --report FILE"
-            : std::string("--row N for another row") +
-                  (launches ? ", --launch for its script" : "") +
-                  ", --verbose for all rows, --report FILE");
-  }
-  const bool asks_for_rows = declared->is_given("--top") || variants;
-  (is_saved ? print_if_written : print)(
-      asks_for_rows ? to_text(document) : answer_text(document, asked.source().notes));
+        document, is_saved ? "Saved " + name + ". Predict it" : "Save " + name, words,
+        is_brief ? fmt::format("--verbose, --row N{}, --report FILE", launches ? ", --launch" : "")
+                 : fmt::format("--row N for another row{}, --verbose for all rows, --report FILE",
+                               launches ? ", --launch for its script" : ""));
+  };
+  answer.document = [&, of_search = answer.document](Detail detail) {
+    Document document = of_search(detail);
+    if (selected && detail != Detail::kPage) add_ending(document);
+    return document;
+  };
+  cli::print_answer(answer, *this,
+                    {.is_long_work = true,
+                     .names_later_file = is_saved && !json,
+                     .is_whole = declared->is_given("--top") || variants});
+}
+
+void SearchArguments::print_answer(Document document, std::optional<std::size_t> selected,
+                                   const Workload& asked, const Scenario* trainer,
+                                   bool is_brief) const {
+  SearchArguments text = *this;
+  text.page = text.csv = "";
+  text.print_answer({.schema = "", .figures = {}, .document = [&](Detail) { return document; }},
+                    selected, asked, trainer, is_brief);
 }
 
 void SearchArguments::write_selected(const Workload& job,

@@ -57,9 +57,11 @@ struct SearchArguments : OutputArguments {
   /// Returns the zero-based index of the result row that --row selects, or `recommended` without
   /// --row. Throws Error(kUsage) if --row exceeds `rows`, the number of rows in the table.
   std::size_t selected_row(std::size_t recommended, std::size_t rows) const;
-  /// Prints the search results in `document`, with a suggested command that saves the result row
+  /// Prints `answer`, with a suggested command that saves the result row
   /// `selected` (zero-based). Offers --launch unless `trainer`, if given, has no launch script.
   /// With `is_brief`, further flags are named but not explained.
+  void print_answer(Answer answer, std::optional<std::size_t> selected, const Workload& asked,
+                    const Scenario* trainer = nullptr, bool is_brief = false) const;
   void print_answer(Document document, std::optional<std::size_t> selected, const Workload& asked,
                     const Scenario* trainer = nullptr, bool is_brief = false) const;
   /// Produces the outputs that the command-line flags request for `job`, the selected search

@@ -6,10 +6,9 @@
 #include <functional>
 #include <utility>
 
-#include "sim/apps/choose/offers/estimated_rows.h"
 #include "sim/apps/choose/offers/offer_files.h"
 #include "sim/apps/choose/offers/offer_networks.h"
-#include "sim/apps/choose/offers/offers_text.h"
+#include "sim/apps/choose/offers/offers_answer.h"
 #include "sim/apps/choose/offers/price_warnings.h"
 #include "sim/apps/choose/offers/rental.h"
 #include "sim/apps/choose/offers/repricing.h"
@@ -376,16 +375,6 @@ bool needs_scenario(const SearchArguments& arguments) {
          !arguments.quote.empty() || arguments.memory;
 }
 
-Document answer_document(const OfferComparison& comparison, std::chrono::year_month_day today,
-                         Detail detail) {
-  Document document = offers_document(comparison, today, detail);
-  const std::string estimates = estimated_rows_text(comparison);
-  if (estimates.empty() || !document.shows(Detail::kVerbose)) return document;
-  document.heading("Estimated rows");
-  document.paragraph(estimates);
-  return document;
-}
-
 int choose_cluster(const SearchArguments& arguments, bool names_cluster,
                    const WorkloadOptions& options, const Library& library) {
   if (arguments.goal != "time")
@@ -426,14 +415,10 @@ int choose_cluster(const SearchArguments& arguments, bool names_cluster,
   const Scenario* const trainer = first ? &*comparison.answers[first->answer].scenario : nullptr;
   if (trainer && !trainer->recorded && arguments.script.can_export(workload, trainer))
     comparison.workload.how_to_time = {"; --launch prints its script.", " with its launch script."};
-  if (arguments.json)
-    print(offers_json(comparison, today));
-  else
-    arguments.print_answer(answer_document(comparison, today, arguments.detail()),
-                           first ? std::optional(row) : std::nullopt, workload, trainer,
-                           /*is_brief=*/true);
-  if (!arguments.page.empty()) write_output(arguments.page, offers_page(comparison, today));
-  if (!arguments.csv.empty()) write_output(arguments.csv, offers_csv(comparison));
+  Answer answer = offers_answer(comparison, today);
+  answer.page = [&](const Document&) { return offers_page(comparison, today, printed_notes()); };
+  arguments.print_answer(std::move(answer), first ? std::optional(row) : std::nullopt, workload,
+                         trainer, /*is_brief=*/true);
   const auto job_of_row = [&](std::size_t i) {
     return job_of_choice(workloads, question, comparison, comparison.plans[i]);
   };

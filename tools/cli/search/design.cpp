@@ -3,8 +3,7 @@
 #include <numeric>
 #include <utility>
 
-#include "sim/apps/choose/design/design_text.h"
-#include "sim/apps/choose/offers/fabric_text.h"
+#include "sim/apps/choose/design/design_answer.h"
 #include "sim/apps/choose/study/study.h"
 #include "sim/apps/html/pages/fabrics_page.h"
 #include "sim/base/output/output_path.h"
@@ -144,16 +143,15 @@ std::string further_flags(const FabricComparison& shown) {
          "--verbose, --report FILE";
 }
 
-void print_design(const SearchArguments& arguments, const std::vector<std::string>& names,
-                  const DesignResult& result, std::size_t row,
-                  const std::vector<Workload>& workloads) {
-  Document document = design_document(result, arguments.detail());
+void add_design_ending(Document& document, const SearchArguments& arguments,
+                       const std::vector<std::string>& names, const DesignResult& result,
+                       std::size_t row, const std::vector<Workload>& workloads) {
   const std::string name = "row " + std::to_string(row + 1);
   const bool is_saved = !arguments.output.empty() && arguments.output != "-";
   if (is_saved) {
     // A bare name would select a shipped topology.
     const std::string file = pasteable((is_path(arguments.output) ? "" : "./") + arguments.output);
-    document.gap();
+    document.begin_ending();
     document.command("Saved " + name + ". List its parts", {"stepcast topology", file});
     const std::vector<JobStep>& steps = result.designs[result.shown.ranking[row]].steps;
     for (std::size_t job = 0; job < steps.size(); ++job) {
@@ -169,7 +167,6 @@ void print_design(const SearchArguments& arguments, const std::vector<std::strin
     words.push_back("-o " + unused_file_name("network", ".json"));
     add_next_command(document, "Save " + name, std::move(words), further_flags(result.shown));
   }
-  print(answer_text(document, workloads.front().source().notes));
 }
 
 }  // namespace
@@ -185,21 +182,22 @@ int search_design(const SearchArguments& arguments, const Library& library) {
     return design_network(question, library);
   }();
   const std::size_t row = arguments.selected_row(0, result.shown.ranking.size());
-  std::vector<Note> warnings;
-  for (const Workload& workload : workloads)
-    for (Note& warning : workload.source().notes.warnings()) warnings.push_back(std::move(warning));
   if (!arguments.output.empty())
     write_output(arguments.output, result.designs[result.shown.ranking[row]].topology);
-  if (arguments.json)
-    print(design_json(result, warnings));
-  else
-    print_design(arguments, names, result, row, workloads);
-  if (!arguments.csv.empty()) write_output(arguments.csv, fabric_csv(result.simulated));
-  if (!arguments.page.empty()) {
+  Answer answer = design_answer(result);
+  for (const Workload& workload : workloads)
+    answer.figures.add({noted(workload.source().notes.warnings())});
+  answer.document = [&, of_design = answer.document](Detail detail) {
+    Document document = of_design(detail);
+    if (detail != Detail::kPage)
+      add_design_ending(document, arguments, names, result, row, workloads);
+    return document;
+  };
+  answer.page = [&](const Document& document) {
     const Activity activity("simulating the levels for the page");
-    write_output(arguments.page,
-                 fabrics_page(result.shown, design_document(result, Detail::kPage)));
-  }
+    return fabrics_page(result.shown, document);
+  };
+  print_answer(answer, arguments, {.is_long_work = true});
   return 0;
 }
 

@@ -4,11 +4,10 @@
 #include <utility>
 
 #include "sim/apps/choose/offers/offer_files.h"
-#include "sim/apps/choose/offers/offers_text.h"
+#include "sim/apps/choose/offers/offers_answer.h"
 #include "sim/apps/choose/offers/repricing.h"
 #include "sim/apps/html/pages/offers_page.h"
 #include "sim/base/copy_json.h"
-#include "sim/base/json_writer.h"
 #include "tools/cli/common/output_arguments.h"
 #include "tools/cli/serve/page_arguments.h"
 
@@ -58,12 +57,8 @@ std::string reprice_kept_comparison(const JsonValue& prices) {
   for (Offer& offer : offers)
     if (const auto price = prices.member(offer.topology)) offer = offer_at_price(offer, *price);
   const OfferComparison comparison = repriced(searched, std::move(offers));
-  JsonWriter json;
-  json.begin_object();
-  json.member("output", offers_json(comparison, today));
-  json.member("report", offers_page(comparison, today));
-  json.end_object();
-  return json.text();
+  return json_text(Figures{{"output", to_json(offers_answer(comparison, today))},
+                           {"report", offers_page(comparison, today, {})}});
 }
 
 }  // namespace stepcast::cli

@@ -1,9 +1,11 @@
 // stepcast search on one cluster: the best parallel plan.
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <utility>
 
 #include "sim/apps/choose/search/plan_table.h"
-#include "sim/apps/choose/search/search_text.h"
+#include "sim/apps/choose/search/search_answer.h"
 #include "sim/apps/choose/search/simple_plans.h"
 #include "sim/apps/choose/search/training_changes.h"
 #include "sim/apps/html/pages/search_page.h"
@@ -171,22 +173,19 @@ int search_plans(const SearchArguments& arguments, const Library& library) {
       arguments.why.empty()
           ? ""
           : arguments.why + ": " + answer_why(arguments.why, questions, options, result);
-  if (arguments.json) {
-    print(search_json(result));
-  } else {
-    Document document = search_document(result, arguments.detail(), why);
-    const FoundPlan& selected = *rows[row].plan;
-    if (questions.size() == 1 && result.own && !rows[row].is_own)
-      if (const std::string keys = in_keys_of_file(
-              workload.source().name(), library, first,
-              settings_between(first, with_found_plan(result.questions.front(), selected.plan)));
-          !keys.empty())
-        document.optional(Need::kHigh)
-            .paragraph("Row " + std::to_string(row + 1) + " " + keys + ".");
-    arguments.print_answer(std::move(document), row, workload, &first);
-  }
-  if (!arguments.page.empty()) write_output(arguments.page, search_page(result));
-  if (!arguments.csv.empty()) write_output(arguments.csv, search_csv(result));
+  Answer answer = search_answer(result, why);
+  answer.page = [&](const Document& document) { return search_page(result, document); };
+  if (questions.size() == 1 && result.own && !rows[row].is_own)
+    answer.document = [&, of_search = answer.document](Detail detail) {
+      Document document = of_search(detail);
+      const std::string keys = in_keys_of_file(
+          workload.source().name(), library, first,
+          settings_between(first, with_found_plan(result.questions.front(), rows[row].plan->plan)));
+      if (!keys.empty() && detail != Detail::kPage)
+        document.optional(Need::kHigh).paragraph(fmt::format("Row {} {}.", row + 1, keys));
+      return document;
+    };
+  arguments.print_answer(std::move(answer), row, workload, &first);
   const auto job_of_row = [&](std::size_t i) {
     const FoundPlan& found = *rows[i].plan;
     // The user's own plan was predicted without the memory-saving settings that the search chose.

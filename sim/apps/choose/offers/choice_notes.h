@@ -1,6 +1,5 @@
-// Generates the explanatory sentences around the table that compares cluster offers: the ranking
-// rule, the assumptions, and alternatives to the best choice. The sentences mention no command-line
-// flags, so HTML pages can show them too.
+// The caveats of the rows that compare cluster offers, and the sentences around their table: the
+// ranking rule, the assumptions, and alternatives to the best choice.
 #pragma once
 
 #include <chrono>
@@ -17,7 +16,33 @@ struct RowNote {
   const PricedPlan* row = nullptr;
 };
 
-// The following functions require that comparison.first() is not null.
+struct ChoiceCaution {
+  Note note;
+  std::string text;
+  std::string brief = text;  ///< the wording for the default answer
+};
+/// Returns the caveats on the best choice, the most severe first: why it misses the limits, missing
+/// master weights, tight memory, price warnings, and then the reliability of its prediction.
+std::vector<ChoiceCaution> cautions_on_first(const OfferComparison& comparison,
+                                             std::chrono::year_month_day today);
+
+// The following functions require that comparison.first() is not null, and that `plan` is not
+// refused.
+
+/// Returns the notes of the prediction of `plan`, its drawbacks, and the first row's cautions.
+std::vector<Note> notes_on_row(const OfferComparison& comparison, const PricedPlan& plan,
+                               std::chrono::year_month_day today);
+
+/// Returns the codes of the first row's notes that its cautions and remarks state.
+std::vector<std::string> stated_codes(const OfferComparison& comparison,
+                                      std::chrono::year_month_day today);
+
+/// Returns the sentences that name and explain the estimated rows, or "" if there are none.
+std::string estimated_rows_text(const OfferComparison& comparison);
+
+/// Compares the predicted throughput of `plan` with the most similar measured run. Returns "" if
+/// there is no similar run, or if it used another GPU model.
+std::string nearest_run_note(const OfferComparison& comparison, const PricedPlan& plan);
 
 /// Returns notes on the drawbacks of the top-ranked offer, such as requiring ROCm or lacking bf16,
 /// and on other offers that a buyer might prefer.

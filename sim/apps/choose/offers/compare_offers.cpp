@@ -119,6 +119,11 @@ void add_given_sizes(const OfferQuestion& question, const Library& library,
 
 }  // namespace
 
+bool is_estimated(const ClusterAnswer& answer) {
+  const auto fact = std::ranges::find(answer.origin, kEstimatedKey, &Fact::key);
+  return fact != answer.origin.end() && std::get<bool>(fact->value);
+}
+
 FoundPlan found_plan(const Plan& plan, Report report) {
   FoundPlan found;
   found.plan = plan;

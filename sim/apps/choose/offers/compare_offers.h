@@ -50,7 +50,7 @@ struct ClusterAnswer {
   std::vector<std::string> economies = {};
   std::vector<std::string> settings = {};  ///< further scenario overrides that the plan requires
   /// Describes where the plan came from if stepcast's search did not choose it, for example a
-  /// captured training script. If this is not empty, the JSON output gives the plan as a string.
+  /// captured training script. If this is not empty, `best` has no Plan.
   std::vector<Fact> origin = {};
   /// `owned_cost` is the cost per 10^12 tokens of owning the cluster, and `network_warnings` are
   /// warnings about its network. Both are set only if the user compares named topologies with
@@ -58,6 +58,11 @@ struct ClusterAnswer {
   Dollars owned_cost = {};
   std::vector<Note> network_warnings = {};
 };
+
+/// The key of the fact in ClusterAnswer::origin that says whether the answer is only an estimate,
+/// because the script was not captured for its GPU generation or number of shards.
+inline constexpr const char* kEstimatedKey = "estimated";
+bool is_estimated(const ClusterAnswer& answer);
 
 /// An alternative training run on the same offer that uses a larger global batch size.
 struct LargerBatch {

@@ -1,19 +1,24 @@
 #include "sim/apps/choose/offers/decision_text.h"
 
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
 #include <algorithm>
 #include <cmath>
 #include <set>
 
 #include "sim/apps/choose/offers/rental.h"
 #include "sim/apps/choose/offers/run_pricing.h"
-#include "sim/apps/choose/search/support.h"
+#include "sim/base/answer/figures.h"
 #include "sim/base/messages/audience.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
 #include "sim/base/text/shown_unit.h"
+#include "sim/predict/facts.h"
 #include "sim/report/answer_parts.h"
 #include "sim/report/evidence_report.h"
+#include "sim/report/facts_report.h"
 #include "sim/report/training_cost.h"
 #include "sim/topology/device_labels.h"
 
@@ -22,10 +27,6 @@ namespace {
 
 using Lines = std::vector<std::string>;
 using Date = std::chrono::year_month_day;
-
-const Report& report_of(const OfferComparison& comparison, const PricedPlan& plan) {
-  return *comparison.answers[plan.answer].best->report;
-}
 
 std::string percent_of(double share) { return printed("%.0f %%", 100 * share); }
 
@@ -117,35 +118,6 @@ Lines uncertain_offer_lines(const OfferComparison& comparison) {
   return lines;
 }
 
-ChoiceCaution batch_caution(const OfferComparison& comparison, const PricedPlan& first) {
-  const LargerBatch& larger = *first.larger_batch;
-  const ClusterAnswer& answer = comparison.answers[first.answer];
-  const char* const outcome =
-      larger.meets_limits ? ", which is enough."
-                          : ", which is still not enough; a search with it may find a better plan.";
-  const std::string cause = std::string("The batch size, not the hardware, limits the ") +
-                            (larger.num_gpus > answer.num_gpus ? "GPU count" : "speed");
-  const std::string batch = or_for_buyer("--global-batch-size ", "a global batch of ") +
-                            std::to_string(larger.global_batch_size);
-  return {cause + ". If the model converges as well with " + batch + ", the run can take " +
-              bill_text(larger.bill) + " on " + counted(larger.num_gpus, "GPU") +
-              (first.meets_limits() ? "." : outcome),
-          cause + "; consider " + batch + "."};
-}
-
-/// Returns a warning if `plan` is costed at a list price that does not apply: providers do not rent
-/// out that cluster at that price, or only with fewer GPUs. Otherwise returns an empty string.
-std::string unrented_size_text(const OfferComparison& comparison, const PricedPlan& plan) {
-  const ClusterAnswer& answer = comparison.answers[plan.answer];
-  const Offer& offer = comparison.offers[plan.offer];
-  const std::optional<std::int64_t>& most = answer.scenario->topology.price_facts.rented_up_to;
-  if (!most || answer.num_gpus <= *most || !offer.file.empty() || answer.scenario->own_prices)
-    return "";
-  const std::string reason = *most == 0 ? offer.name + " is not rented on demand at this price"
-                                        : "The list price holds for up to " + counted(*most, "GPU");
-  return reason + ", so a search of all clusters leaves this choice out; get a quote for it.";
-}
-
 std::string break_even_text(double pays_above, double years) {
   if (pays_above > 1) return "Renting is cheaper at any utilization.";
   return "Buying pays if you keep all GPUs busy for over " + percent_of(pays_above) + " of " +
@@ -231,10 +203,10 @@ Lines left_out_lines(const OfferComparison& comparison) {
   for (const auto& [reason, label] :
        {std::pair(kTooFewRented, "More of these might win, but are not rented together: "),
         std::pair(kNotRented, "Not rented on demand: "), std::pair(kCannotWin, "Cannot win: ")}) {
-    std::string names;
+    Lines names;
     for (const LeftOut& cluster : comparison.left_out)
-      if (cluster.reason == reason) names += (names.empty() ? "" : ", ") + cluster.topology;
-    if (!names.empty()) lines.push_back(label + names + ".");
+      if (cluster.reason == reason) names.push_back(cluster.topology);
+    if (!names.empty()) lines.push_back(fmt::format("{}{}.", label, fmt::join(names, ", ")));
   }
   return lines;
 }
@@ -274,10 +246,65 @@ Lines signing_lines(const OfferComparison& comparison, const PricedPlan& first) 
   return lines;
 }
 
+/// Says when a purchase is cheaper than each rental, as in "cheaper than h100 if in use for more
+/// than 51 % of all hours".
+std::string against_rent_text(const OfferComparison& comparison, const PricedPlan& plan) {
+  const Lines clauses = list_of(plan.against_rent, [&](const PricedPlan::AgainstRent& rented) {
+    const std::string& name = comparison.offers[rented.offer].name;
+    if (rented.pays_above > 1) return name + " never";
+    return fmt::format("{} if in use for more than {} % of all hours", name,
+                       number_text(100 * rented.pays_above, 2));
+  });
+  return clauses.empty() ? "" : fmt::format("cheaper than {}", fmt::join(clauses, "; than "));
+}
+
+/// Describes the charges other than hourly rent, the capital and the paid but unused hours.
+Lines payment_texts(const Bill& bill) {
+  Lines charges;
+  for (const auto& [money, what] :
+       {std::pair(bill.due_at_start, " due before the first hour"),
+        std::pair(bill.storage, " for storage"), std::pair(bill.egress, " for egress")})
+    if (money > Dollars(0)) charges.push_back(money_text(money) + what);
+  Lines texts = {fmt::format("{}", fmt::join(charges, ", "))};
+  if (bill.capital > Dollars(0))
+    texts.push_back(money_text(bill.capital) +
+                    " of capital buy the nodes; the run pays only its share");
+  if (bill.pays_idle_hours())
+    texts.push_back(fmt::format("{} paid, {} used", counted(std::llround(bill.paid_hours), "hour"),
+                                number_text(bill.run.time.value() / 3600, 3)));
+  return texts;
+}
+
 }  // namespace
 
+std::vector<std::string> offer_notes(const OfferComparison& comparison) {
+  Lines notes;
+  const auto add = [&](const PricedPlan& plan, const std::string& text) {
+    const std::int64_t gpus = comparison.answers[plan.answer].num_gpus;
+    if (!text.empty())
+      notes.push_back(fmt::format("{}{}: {}.", comparison.offers[plan.offer].name,
+                                  gpus > 0 ? ", " + counted(gpus, "GPU") : "", text));
+  };
+  for (const PricedPlan& plan : comparison.plans) add(plan, against_rent_text(comparison, plan));
+  for (const PricedPlan& plan : comparison.plans)
+    for (const auto& text : plan.refused.empty() ? payment_texts(plan.bill) : Lines{plan.refused})
+      add(plan, text);
+  for (const PricedPlan& plan : comparison.plans)
+    if (const auto& settings = comparison.answers[plan.answer].economies;
+        plan.refused.empty() && !settings.empty() &&
+        settings != comparison.answers[comparison.plans.front().answer].economies)
+      add(plan, "its plans" + economies_text(settings));
+  for (const ClusterAnswer& answer : comparison.answers) {
+    if (!answer.scenario || !comparison.workload.evidence.empty()) continue;
+    const std::string text = memory_assumptions_text(workload_facts(*answer.scenario));
+    if (text.empty()) continue;
+    notes.push_back(text);
+    break;
+  }
+  return notes;
+}
+
 std::string age_text(const Offer& offer, Date today) {
-  constexpr int kFreshDays = 90;
   if (!offer.valid_on.ok()) return "";
   const auto age = (std::chrono::sys_days(today) - std::chrono::sys_days(offer.valid_on)).count();
   return age > kFreshDays ? std::to_string(age) + " days old" : "";
@@ -315,76 +342,24 @@ std::string summary_text(const OfferComparison& comparison) {
          (states_budget ? " Budget for " + money_text(budget) + "." : "");
 }
 
-std::vector<WeakGround> weak_grounds_of_first(const OfferComparison& comparison) {
-  const PricedPlan* const first = comparison.first();
-  if (!first) return {};
-  Report report = report_of(comparison, *first);
-  report.run = first->bill.run;
-  const ClusterAnswer& answer = comparison.answers[first->answer];
-  // Choices with further settings, such as those of RL, do not come from a plan search.
-  if (!answer.settings.empty()) return weak_grounds(*answer.scenario, report);
-  return weak_grounds_of_choice(with_economies(*answer.scenario, answer.economies), report);
+std::string likely_duration_text(const OfferComparison& comparison, const PricedPlan& plan) {
+  const BillRanges ranges = bill_ranges(comparison, plan);
+  const WholeRun &fast = ranges.p10.run, &slow = ranges.p90.run;
+  if (!slow.ends) return "without an upper limit";
+  if (audience.is_buyer) return duration_text(fast.time) + " to " + duration_text(slow.time);
+  return unit_of_run(plan.bill.run.time).range(fast.time.value(), slow.time.value());
+}
+
+std::string priced_job_text(const OfferComparison& comparison) {
+  const ClusterAnswer& answer = comparison.answers[comparison.first()->answer];
+  const StepFacts& facts = *answer.best->report->facts;
+  return fmt::format("For {}, {}, {}", facts.model, run_length_text(comparison.run, facts.unit),
+                     job_summary(*answer.scenario, facts));
 }
 
 std::string allowance_line(const PricedPlan& plan) {
   const std::string text = allowance_text(plan.bill.run);
   return text.empty() ? text : "That includes " + text + ".";
-}
-
-std::vector<ChoiceCaution> cautions_on_first(const OfferComparison& comparison, Date today) {
-  const PricedPlan* const first = comparison.first();
-  if (!first) return {};
-  std::vector<ChoiceCaution> lines;
-  const auto add = [&](const std::string& text) { lines.push_back({text}); };
-  if (const Seconds setup = first->bill.run.setup;
-      comparison.limits.deadline && setup >= *comparison.limits.deadline)
-    add("The setup alone takes " + duration_text(setup) + ", which misses the deadline.");
-  const Offer& chosen = comparison.offers[first->offer];
-  if (const Seconds end = time_limit(first->high.run.time, chosen); end < first->high.run.time)
-    add("The offer ends after " + duration_text(end) + ", and the run may take longer.");
-  const std::vector<WeakGround> grounds = weak_grounds_of_first(comparison);
-  for (const WeakGround& ground : grounds)
-    if (ground.code == WeakGround::Code::kNoMasterWeights) add("Warning: " + ground.text + ".");
-  if (const Report& report = report_of(comparison, *first); report.fit != Fit::kFits)
-    add("Memory is tight in row 1 (" + chance_text(report) +
-        "); run a few steps before you commit" + or_for_buyer(", or raise --headroom") + ".");
-  if (const double used = first->bill.run.time.value() / (3600 * first->bill.paid_hours);
-      chosen.min_hours > 0 && used < 0.5)
-    add("The run uses " + percent_of(used) + " of the commitment; ask for an hourly quote, too.");
-  if (const std::string size = unrented_size_text(comparison, *first); !size.empty()) add(size);
-  if (const std::string age = age_text(chosen, today); !age.empty())
-    add("The price of " + chosen.name + " is " + age + "; check it.");
-  for (const WeakGround& ground : grounds)
-    if (ground.code != WeakGround::Code::kNoMasterWeights) add("Warning: " + ground.text + ".");
-  if (comparison.answers[first->answer].best->plan.replicas.offload != Offload::kNone)
-    add("Row 1 offloads to host memory; check how much the provider's machine has.");
-  if (const StepFacts& facts = *report_of(comparison, *first).facts;
-      !comparison.workload.has_fixed_batch) {
-    add("The global batch of row 1 is " + facts.batch +
-        "; check that the model converges with it.");
-    for (const Note& warning : facts.coded_warnings) add("Warning: " + warning.text + ".");
-  }
-  if (!comparison.workload.evidence.empty())
-    add(comparison.workload.evidence);
-  else if (const std::string gap = evidence_gap(report_of(comparison, *first)); !gap.empty())
-    add("Measure it before you commit, since " + gap + ".");
-  if (first->larger_batch)
-    lines.insert(first->lateness > 1 ? lines.begin() : lines.end(),
-                 batch_caution(comparison, *first));
-  return lines;
-}
-
-std::vector<std::string> cautions(const OfferComparison& comparison, Date today) {
-  Lines lines;
-  for (const ChoiceCaution& caution : cautions_on_first(comparison, today))
-    lines.push_back(caution.text);
-  const auto is_old = [&](const Offer& offer) { return !age_text(offer, today).empty(); };
-  const PricedPlan* const first = comparison.first();
-  if (const auto old = std::ranges::count_if(comparison.offers, is_old);
-      old > 0 && first && !is_old(comparison.offers[first->offer]))
-    lines.push_back("The comparison uses " + counted(old, "old price") +
-                    ", as the list of prices shows.");
-  return lines;
 }
 
 std::string reason_text(const OfferComparison& comparison, const PricedPlan& plan) {

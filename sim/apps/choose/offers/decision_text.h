@@ -8,33 +8,31 @@
 
 #include "sim/apps/choose/offers/compare_offers.h"
 #include "sim/base/text/human_text.h"
-#include "sim/report/weak_grounds.h"
 
 namespace stepcast {
+
+/// Returns the prediction of `plan`, which must not be refused.
+inline const Report& report_of(const OfferComparison& comparison, const PricedPlan& plan) {
+  return *comparison.answers[plan.answer].best->report;
+}
 
 /// Returns a short recommendation. If no offer meets the deadline and budget, describes the offer
 /// that comes closest, and what fraction of the training run the budget would pay for.
 std::string summary_text(const OfferComparison& comparison);
 
+/// Describes the job of the best choice, which must exist: "For Llama 3 8B, 1 T tokens, ...".
+std::string priced_job_text(const OfferComparison& comparison);
+
 /// Returns a sentence that splits the time of `plan` into training and the allowance for delays, or
 /// "" if there is no allowance.
 std::string allowance_line(const PricedPlan& plan);
 
-/// Returns the reasons why the prediction for the best choice may be unreliable.
-std::vector<WeakGround> weak_grounds_of_first(const OfferComparison& comparison);
+/// Formats the 80 % range of the duration of `plan`, which must not be refused: "6.30 to 10.4
+/// days".
+std::string likely_duration_text(const OfferComparison& comparison, const PricedPlan& plan);
 
-struct ChoiceCaution {
-  std::string text;
-  std::string brief = text;  ///< the wording for the default answer
-};
-/// Returns the caveats on the best choice, the most severe first: why it misses the limits, missing
-/// master weights, tight memory, price warnings, and then the reliability of its prediction.
-std::vector<ChoiceCaution> cautions_on_first(const OfferComparison& comparison,
-                                             std::chrono::year_month_day today);
-/// Returns the caveats on the top-ranked offer (cautions_on_first()), plus a warning if the prices
-/// of other offers are outdated.
-std::vector<std::string> cautions(const OfferComparison& comparison,
-                                  std::chrono::year_month_day today);
+/// Returns sentences on owned GPUs, payments, rejected offers and memory-saving settings.
+std::vector<std::string> offer_notes(const OfferComparison& comparison);
 
 /// Returns a phrase that explains why `plan` won or lost. `plan` must be an element of
 /// `comparison.plans` whose `refused` field is empty.
@@ -53,8 +51,9 @@ struct DecisionSection {
 std::vector<DecisionSection> decision_sections(const OfferComparison& comparison,
                                                std::chrono::year_month_day today);
 
+inline constexpr int kFreshDays = 90;
 /// Returns the age of the offer's price, such as "106 days old". Returns an empty string if the
-/// price is undated or at most 90 days old.
+/// price is undated or at most kFreshDays old.
 std::string age_text(const Offer& offer, std::chrono::year_month_day today);
 
 /// Returns one line per offer with the date and source of its price. The line also gives the

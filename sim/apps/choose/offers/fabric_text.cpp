@@ -324,10 +324,6 @@ Table variant_table(std::span<const Figures> rows, const std::vector<FigureColum
   return table;
 }
 
-std::string owned_cost_text(const PricedFabric& fabric) {
-  return with_thousands(as_shown(fabric.owned_cost.value(), kFabricDigits));
-}
-
 double shown_excess(Dollars value, Dollars base) {
   return as_shown(value.value(), kFabricDigits) / as_shown(base.value(), kFabricDigits) - 1;
 }

@@ -26,7 +26,6 @@ inline constexpr const char* kCannotBeBuilt = " cannot be built as described. ";
 /// The significant digits of step times and costs in network comparisons. This is one more than
 /// elsewhere, because networks often differ by less than a percent.
 inline constexpr int kFabricDigits = 4;
-std::string owned_cost_text(const PricedFabric& fabric);
 /// Returns the fraction by which `value` exceeds `base`, after both are rounded as for printing.
 double shown_excess(Dollars value, Dollars base);
 std::string signed_percent(double fraction);

@@ -1,25 +1,194 @@
 #include "sim/apps/choose/offers/offers_answer.h"
 
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
 #include <algorithm>
+#include <iterator>
 #include <map>
 #include <set>
 
+#include "sim/apps/choose/offers/choice_notes.h"
 #include "sim/apps/choose/offers/decision_text.h"
 #include "sim/apps/choose/offers/fabric_text.h"
 #include "sim/apps/choose/offers/run_pricing.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
 #include "sim/base/text/shown_unit.h"
+#include "sim/predict/facts.h"
 #include "sim/report/answer_parts.h"
+#include "sim/report/evidence_report.h"
+#include "sim/report/facts_report.h"
+#include "sim/report/report_json.h"
+#include "sim/topology/device_labels.h"
 
 namespace stepcast {
 namespace {
 
-class OffersAnswer {
+using Date = std::chrono::year_month_day;
+
+Datum unless_zero(Dollars money) { return when(money > Dollars(0), money); }
+
+/// Returns the utilization above which owning pays, or null if it never does.
+Datum break_even_share(double share) { return share <= 1 ? Datum(share) : nullptr; }
+
+Figures offer_figures(const Offer& offer) {
+  const bool has_market = offer.market_high > DollarsPerHour{};
+  return {{"name", offer.name},
+          {"topology", offer.topology},
+          {"provider", unless_empty(offer.provider)},
+          {"region", unless_empty(offer.region)},
+          {"instance", unless_empty(offer.instance)},
+          {"network", unless_empty(offer.network)},
+          {"term", name_of(offer.term)},
+          {"valid_on", offer.valid_on.ok() ? to_text(offer.valid_on) : Datum()},
+          {"source", offer.source},
+          {"market_low_usd_per_gpu_hour", when(has_market, offer.market_low)},
+          {"market_high_usd_per_gpu_hour", when(has_market, offer.market_high)}};
+}
+
+Figures left_out_figures(const LeftOut& cluster) {
+  constexpr std::string_view kReasons[] = {"too_few_rented", "cannot_win", "not_rented"};
+  return {{"topology", cluster.topology},
+          {"label", cluster.gpu},
+          {"reason", kReasons[static_cast<std::size_t>(cluster.reason)]},
+          {"rented_up_to", cluster.rented_up_to}};
+}
+
+/// Returns the run of `plan` on the terms of its offer, with the keys of a prediction's run.
+Figures billed_run_figures(const OfferComparison& comparison, const PricedPlan& plan) {
+  const BillRanges ranges = bill_ranges(comparison, plan);
+  const auto end = [](std::string_view name, const Bill& bill) {
+    return when(bill.run.ends, Figures{{fmt::format("time_{}_s", name), bill.run.time},
+                                       {fmt::format("cost_{}_usd", name), bill.money}});
+  };
+  return {duration_figures(report_of(comparison, plan), plan.bill.run),
+          {"expected_cost_usd", plan.bill.money},
+          end("low", ranges.low),
+          end("p10", ranges.p10),
+          end("p90", ranges.p90),
+          end("high", ranges.high),
+          when(comparison.limits.any(), end("at_confidence", plan.high))};
+}
+
+Figures larger_batch_figures(const LargerBatch& larger) {
+  const Bill& bill = larger.bill;
+  return {{"global_batch_size", larger.global_batch_size},
+          {"num_gpus", larger.num_gpus},
+          {"run", Figures{{"time_s", bill.run.time}, {"expected_cost_usd", bill.money}}},
+          {"meets_limits", larger.meets_limits}};
+}
+
+/// Returns the figures of `plan`, which must not be refused. Its costs are those of its offer, so
+/// job_figures() does not apply.
+Figures priced_figures(const OfferComparison& comparison, const PricedPlan& plan) {
+  const ClusterAnswer& answer = comparison.answers[plan.answer];
+  const Report& report = *answer.best->report;
+  const Bill& bill = plan.bill;
+  std::vector<std::string> settings = answer.economies;
+  std::ranges::copy(answer.settings, std::back_inserter(settings));
+  const auto gpus = static_cast<double>(answer.num_gpus + report.idle_gpus);
+  return {{"row", row_of(comparison, plan)},
+          {"label", choice_name(comparison, plan)},
+          {"meets_limits", plan.meets_limits()},
+          {"probability", plan.chance},
+          {"reason", reason_text(comparison, plan)},
+          {"budget_for_usd", budget_for(plan)},
+          {"score_usd", cautious_objective(comparison, plan)},
+          {"price_per_gpu_hour_usd", bill.price},
+          {"even_at_usd_per_gpu_hour", plan.even_at},
+          {"run", billed_run_figures(comparison, plan)},
+          {"expected_cost_per_step_usd", bill.price * report.expected_step_time * gpus},
+          {"upfront_usd", unless_zero(bill.upfront)},
+          {"storage_usd", unless_zero(bill.storage)},
+          {"egress_usd", unless_zero(bill.egress)},
+          {"due_at_start_usd", unless_zero(bill.due_at_start)},
+          {"capital_usd", unless_zero(bill.capital)},
+          {"paid_gpus", bill.gpus},
+          {"paid_hours", bill.paid_hours},
+          {"on_front", plan.on_front},
+          {"tied", plan.tied},
+          {"may_be_cheaper", plan.may_be_cheaper},
+          {"larger_batch", plan.larger_batch ? larger_batch_figures(*plan.larger_batch) : Datum()},
+          {"global_batch_size", report.facts->global_batch_size},
+          {"seq_len", report.facts->seq_len},
+          answer.origin.empty() ? plan_figures(answer.best->plan) : fact_figures(answer.origin),
+          {"plan_text", report.facts->plan},
+          {"settings", when(!settings.empty(), settings)},
+          performance_figures(report)};
+}
+
+Figures choice_figures(const OfferComparison& comparison, const PricedPlan& plan, Date today) {
+  const ClusterAnswer& answer = comparison.answers[plan.answer];
+  const Offer& offer = comparison.offers[plan.offer];
+  const auto rental = [&](const PricedPlan::AgainstRent& rented) {
+    return Figures{{"offer", comparison.offers[rented.offer].name},
+                   {"above_share_in_use", break_even_share(rented.pays_above)}};
+  };
+  const bool runs = plan.refused.empty();
+  return {{"offer", offer.name},
+          {"term", name_of(offer.term)},
+          {"topology", answer.topology},
+          {"num_gpus", answer.num_gpus},
+          {"label", choice_name(comparison, plan)},
+          {"vendor", answer.scenario ? vendor_of(answer.scenario->topology.device) : Datum()},
+          {"refused", unless_empty(plan.refused)},
+          runs ? priced_figures(comparison, plan) : Figures(),
+          {"owned_cost_per_trillion_tokens_usd", unless_zero(answer.owned_cost)},
+          {"cheaper_than", when(!plan.against_rent.empty(), list_of(plan.against_rent, rental))},
+          runs ? noted(notes_on_row(comparison, plan, today)) : Figures(),
+          row_name(fmt::format("row {}", row_of(comparison, plan)))};
+}
+
+Figures comparison_figures(const OfferComparison& comparison, Date today) {
+  const RunLimits& limits = comparison.limits;
+  const PricedPlan* const first = comparison.first();
+  const bool is_met = first && first->meets_limits();
+  double tokens = comparison.run.tokens;
+  for (const PricedPlan& plan : comparison.plans) tokens = std::max(tokens, plan.bill.run.tokens);
+  const std::vector<Figures> rows = list_of(
+      comparison.plans, [&](const auto& plan) { return choice_figures(comparison, plan, today); });
+  Figures figures = {
+      {"tokens", tokens},
+      comparison.value_per_day ? Figures{{"value_per_day_usd", comparison.value_per_day}}
+                               : Figures{{"least_value_per_day_usd", kLeastValuePerDay},
+                                         {"value_per_day_share", kValuePerDayShare}},
+      {"deadline_days", limits.deadline ? *limits.deadline / Seconds(86400) : Datum()},
+      {"budget_usd", limits.budget},
+      {"confidence", limits.high_probability()},
+      {"margin", kSearchMargin},
+      {"summary", summary_text(comparison)},
+      {"savings", saving_lines(comparison)},
+      {"saving_flags",
+       list_of(comparison.savings,
+               [](const Saving& one) { return one.edits_script ? "" : one.flags; })},
+      {"recommendation", is_met ? Datum(rows.front()) : nullptr},
+      {"closest", first && !is_met ? rows.front() : Datum()},
+      noted(comparison.warnings)};
+  if (const auto purchase = first ? purchase_instead_of(comparison, *first) : std::nullopt)
+    figures.add("purchase",
+                Figures{{"capital_usd", purchase->capital},
+                        {"price_per_gpu_hour_usd", purchase->price},
+                        {"above_share_in_use", break_even_share(purchase->pays_above)}});
+  if (const auto answered = std::ranges::find_if(
+          comparison.answers, [](const ClusterAnswer& one) { return one.scenario.has_value(); });
+      answered != comparison.answers.end())
+    figures.add({memory_assumption_figures(workload_facts(*answered->scenario)),
+                 own_run_figures(*answered->scenario)});
+  return figures.add(
+      {{"networks", comparison.fabrics ? fabrics_figures(*comparison.fabrics) : Datum()},
+       {"offers", list_of(comparison.offers, offer_figures)},
+       {"left_out", list_of(comparison.left_out, left_out_figures)},
+       {"plans", rows}});
+}
+
+/// Writes the text of a comparison in which at least one offer can run the job.
+class OffersText {
  public:
-  OffersAnswer(const OfferComparison& comparison, std::chrono::year_month_day today)
+  OffersText(const OfferComparison& comparison, Date today)
       : comparison_(comparison),
         first_(*comparison.first()),
+        facts_(*report_of(comparison, first_).facts),
         today_(today),
         time_(unit_of_run(first_.bill.run.time)) {}
 
@@ -40,14 +209,13 @@ class OffersAnswer {
     if (first_.meets_limits()) add(allowance_line(first_));
     // An offer that the user has named never disappears without a word.
     if (comparison_.left_out.empty()) add(rejected_text(false));
-    std::vector<ChoiceCaution> cautions = cautions_on_first(comparison_, today_);
-    if (!answer_of(first_).network_warnings.empty())
-      cautions.insert(cautions.begin(),
-                      ChoiceCaution{"The network of row 1 has a warning: see --verbose."});
+    std::vector<std::string> cautions =
+        list_of(cautions_on_first(comparison_, today_), &ChoiceCaution::brief);
+    cautions.erase(std::ranges::unique(cautions).begin(), cautions.end());
     const std::size_t required = add_price_caution(cautions);
     std::size_t shown = 0;
     while (shown < std::min(cautions.size(), kMaxCautions) &&
-           add(cautions[shown].brief, shown < required ? SIZE_MAX : kWordsWithCautions))
+           add(cautions[shown], shown < required ? SIZE_MAX : kWordsWithCautions))
       ++shown;
     if (shown < cautions.size())
       add("--verbose has " +
@@ -71,7 +239,6 @@ class OffersAnswer {
     for (const ChoiceCaution& caution : cautions_on_first(comparison_, today_))
       document.subtitle(caution.text);
     for (const RowNote& note : alternative_lines(comparison_)) document.subtitle(note.text);
-    document.input_warnings(comparison_.warnings);
     document.gap();
     document.table(choice_table(true));
     document.gap();
@@ -80,7 +247,7 @@ class OffersAnswer {
     document.paragraph(rental_text(
         comparison_, comparison_.run.setup ? "" : " (assumed; set --setup-time and --min-rental)"));
     document.paragraph(owned_costs_text());
-    document.paragraph("Plan: " + report_of(first_).facts->plan_summary + ".");
+    document.paragraph("Plan: " + facts_.plan_summary + ".");
     if (const auto& economies = answer_of(first_).economies; !economies.empty())
       document.paragraph("The plan uses" + set_options(economies) + ".");
     document.paragraph(left_out_text(comparison_));
@@ -95,7 +262,7 @@ class OffersAnswer {
   /// Counts the warnings about the user's quotes in one caution. It comes first if a price may be
   /// wrong, and otherwise second. Returns the number of cautions to show even in a long answer,
   /// which includes this one.
-  std::size_t add_price_caution(std::vector<ChoiceCaution>& cautions) const {
+  std::size_t add_price_caution(std::vector<std::string>& cautions) const {
     const auto count = [&](std::string_view codes) {
       return std::ranges::count_if(comparison_.warnings,
                                    [&](const Note& note) { return is_listed(note.code, codes); });
@@ -106,73 +273,59 @@ class OffersAnswer {
     const bool is_first = cautions.empty() || (severe > 0 && first_.meets_limits());
     if (all > 0)
       cautions.insert(cautions.begin() + (is_first ? 0 : 1),
-                      ChoiceCaution{"Check " + counted(all, "warning") + " about your quotes."});
+                      "Check " + counted(all, "warning") + " about your quotes.");
     return all > 0 && !is_first ? 2 : 1;
   }
 
   const ClusterAnswer& answer_of(const PricedPlan& plan) const {
     return comparison_.answers[plan.answer];
   }
-  const Report& report_of(const PricedPlan& plan) const { return *answer_of(plan).best->report; }
 
   /// Returns a sentence that lists the cost of ownership per 10^12 tokens for each offer's best
-  /// row, followed by any warnings about its network.
+  /// row.
   std::string owned_costs_text() const {
-    std::string costs, warnings;
+    std::vector<std::string> costs;
     std::set<std::size_t> offers;
-    for (const PricedPlan& plan : comparison_.plans) {
-      const ClusterAnswer& answer = answer_of(plan);
-      if (!plan.refused.empty() || answer.owned_cost == Dollars(0) ||
-          !offers.insert(plan.offer).second)
-        continue;
-      const std::string name = choice_name(comparison_, plan);
-      costs += (costs.empty() ? "" : ", ") + money_text(answer.owned_cost) + " on " + name;
-      for (const std::string& warning : note_texts(answer.network_warnings))
-        warnings += " The network of " + name + kCannotBeBuilt + warning;
-    }
+    for (const PricedPlan& plan : comparison_.plans)
+      if (const Dollars cost = answer_of(plan).owned_cost;
+          plan.refused.empty() && cost > Dollars(0) && offers.insert(plan.offer).second)
+        costs.push_back(money_text(cost) + " on " + choice_name(comparison_, plan));
     if (costs.empty()) return "";
-    return "Owned cost of 1 T " + report_of(first_).facts->unit + ": " + costs + "." + warnings;
+    return fmt::format("Owned cost of 1 T {}: {}.", facts_.unit, fmt::join(costs, ", "));
   }
 
   Table choice_table(bool with_score) const {
     constexpr std::size_t kEssentialRows = 3;
     const RunLimits& limits = comparison_.limits;
-    Table table{.columns = {"row", text_column("choice"), "USD/GPU h",
-                            time_.name == "h" ? "hours" : time_.name, "expected", "budget for"},
-                .wraps = true};
-    if (with_score) table.columns.emplace_back("score");
-    if (limits.any()) table.columns.emplace_back(limits.budget ? "in limits" : "on time");
-    table.columns.push_back(text_column("remarks"));
+    std::vector<FigureColumn> columns = {
+        {"row", "row"},
+        {"label", "choice"},
+        {"price_per_gpu_hour_usd", "USD/GPU h",
+         [](double usd) { return price_text(DollarsPerHour(usd)); }},
+        {"run.time_s", time_.name == "h" ? "hours" : time_.name,
+         [&](double time) { return time_.number(time); }},
+        {"run.expected_cost_usd", "expected", count_text},
+        {"budget_for_usd", "budget for", count_text}};
+    if (with_score) columns.push_back({"score_usd", "score", count_text});
+    if (limits.any())
+      columns.push_back({"probability", limits.budget ? "in limits" : "on time",
+                         [&](double chance) { return chance_text(limits, chance); }});
+    columns.push_back({"remarks", "remarks"});
+    Table table = ranking_table(comparison_, today_, columns);
     std::set<std::size_t> offers;
-    for (const PricedPlan& plan : comparison_.plans) {
-      if (!plan.refused.empty()) continue;
-      const std::size_t number = row_of(comparison_, plan);
-      Table::Row& row = table.add_choice(
-          number, &plan == &first_ && plan.meets_limits(),
-          {choice_name(comparison_, plan), price_text(plan.bill.price),
-           time_.number(plan.bill.run.time.value()), count_text(plan.bill.money.value()),
-           count_text(budget_for(plan).value())});
-      if (with_score)
-        row.cells.push_back(
-            plan.lacks_utilization ? "-" : count_text(cautious_objective(comparison_, plan)));
-      if (limits.any()) row.cells.push_back(chance_text(limits, plan.chance));
-      row.cells.push_back(remarks_on(comparison_, plan, today_));
-      row.colour = choice_colour(comparison_, plan);
+    for (std::size_t i = 0; i < table.rows.size(); ++i) {
+      const PricedPlan& plan = comparison_.plans[i];
       const bool is_new_offer = offers.insert(plan.offer).second;
-      if (number <= kEssentialRows || cited_.contains(&plan) ||
-          is_cheapest(plan, comparison_.plans))
-        row.need = Need::kEssential;
-      else
-        row.need = is_new_offer && comparison_.left_out.empty() ? Need::kHigh : Need::kLow;
+      if (i >= kEssentialRows && !cited_.contains(&plan) && !is_cheapest(plan, comparison_.plans))
+        table.rows[i].need =
+            is_new_offer && comparison_.left_out.empty() ? Need::kHigh : Need::kLow;
     }
     return table;
   }
 
   std::string assumptions_text() const {
-    const StepFacts& facts = *report_of(first_).facts;
     const Offer& offer = comparison_.offers[first_.offer];
-    std::string text = "For " + facts.model + ", " + run_length_text(comparison_.run, facts.unit) +
-                       ", " + job_summary(*answer_of(first_).scenario, facts) + "; ";
+    std::string text = priced_job_text(comparison_) + "; ";
     if (!offer.file.empty() || !offer.valid_on.ok()) return text + "at the given prices.";
     text += "list prices of " + to_text(offer.valid_on);
     if (offer.market_high > offer.market_low)
@@ -204,10 +357,116 @@ class OffersAnswer {
 
   const OfferComparison& comparison_;
   const PricedPlan& first_;
-  const std::chrono::year_month_day today_;
+  const StepFacts& facts_;
+  const Date today_;
   const ShownUnit time_;
   std::set<const PricedPlan*> cited_;
 };
+
+/// Returns a description of the software stack for the whole comparison, based on the scenario
+/// `first`. If the clusters use different attention kernels, the description names no kernel.
+std::string common_software(const OfferComparison& comparison, const Scenario& first) {
+  std::string text = software_of(first);
+  for (const ClusterAnswer& answer : comparison.answers)
+    if (answer.scenario && software_of(*answer.scenario) != text)
+      return first.stack.name + " with each GPU's own kernels";
+  return text;
+}
+
+/// Describes the model, the length of the run, its batch and its software in one line.
+std::string workload_text(const OfferComparison& comparison) {
+  const PricedPlan* const first = comparison.first();
+  for (const ClusterAnswer& answer : comparison.answers)
+    if (answer.scenario && (comparison.workload.has_fixed_batch || !first ||
+                            &answer == &comparison.answers[first->answer])) {
+      const Scenario& scenario = *answer.scenario;
+      const WorkloadFacts facts =
+          first && !comparison.workload.evidence.empty()
+              ? WorkloadFacts(*comparison.answers[first->answer].best->report->facts)
+              : workload_facts(scenario);
+      return facts.model + ", " + run_length_text(comparison.run, facts.unit) + ", global batch " +
+             facts.batch + ", " + facts.precision_name + ", " +
+             common_software(comparison, scenario);
+    }
+  return "";
+}
+
+/// Returns a table of the choices with their 90 % intervals, verdicts and plans.
+Table ranges_table(const OfferComparison& comparison) {
+  const auto with_range = [](double expected, const std::string& unit, double low, double high) {
+    return fmt::format("{}{} ({} to {})", count_text(expected), unit, count_text(low),
+                       count_text(high));
+  };
+  Table table{.columns = {text_column("row"), text_column("offer"), "GPUs", "time", "cost in USD",
+                          "USD/GPU h", "wins below"},
+              .notes_title = "verdict and plan"};
+  for (const PricedPlan& plan : comparison.plans) {
+    if (!plan.refused.empty()) continue;
+    const BillRanges wide = bill_ranges(comparison, plan);
+    const ShownUnit unit = unit_of_run(std::max(plan.bill.run.time, Seconds(60)));
+    const auto time = [&](const Bill& bill) { return bill.run.time.value() / unit.size; };
+    const double cost = plan.bill.money.value();
+    Table::Row& row =
+        table.add({std::to_string(row_of(comparison, plan)) + (plan.on_front ? "*" : ""),
+                   comparison.offers[plan.offer].name,
+                   with_thousands(static_cast<double>(comparison.answers[plan.answer].num_gpus)),
+                   with_range(time(plan.bill), " " + unit.name, time(wide.low), time(wide.high)),
+                   wide.low.money == wide.high.money
+                       ? count_text(cost) + " (fixed)"
+                       : with_range(cost, "", wide.low.money.value(), wide.high.money.value()),
+                   price_text(plan.bill.price), plan.even_at ? price_text(*plan.even_at) : "-"});
+    row.notes = {reason_text(comparison, plan), report_of(comparison, plan).facts->plan,
+                 nearest_run_note(comparison, plan)};
+    std::erase(row.notes, "");
+  }
+  return table;
+}
+
+void add_offer_details(Document& document, const OfferComparison& comparison, Date today) {
+  document.begin_details();
+  document.paragraph(workload_text(comparison), ", ");
+  if (comparison.first()) {
+    document.table(ranges_table(comparison));
+    document.gap();
+    document.paragraph(
+        "Ranges hold 90 % of such runs, with failures. * No other choice is both faster and "
+        "cheaper. \"wins below\" is the hourly price under which an offer beats the others.");
+  }
+  document.list(offer_notes(comparison));
+  for (DecisionSection& section : decision_sections(comparison, today)) {
+    document.heading(section.title);
+    document.list(std::move(section.lines));
+  }
+  document.heading("Prices");
+  document.list(price_sources(comparison, today));
+  if (comparison.fabrics) {
+    document.heading(fabrics_title(*comparison.fabrics));
+    add_fabrics_answer(document, *comparison.fabrics);
+    document.gap();
+    add_fabric_details(document, *comparison.fabrics);
+  }
+  if (const std::string estimates = estimated_rows_text(comparison); !estimates.empty()) {
+    document.heading("Estimated rows");
+    document.paragraph(estimates);
+  }
+}
+
+Document offers_document(const OfferComparison& comparison, Date today, Detail detail) {
+  Document document(detail);
+  document.title(summary_text(comparison));
+  if (comparison.first()) {
+    OffersText text(comparison, today);
+    detail == Detail::kUsual ? text.add_brief(document) : text.add_in_full(document);
+    for (std::string& code : stated_codes(comparison, today)) document.explains(std::move(code));
+  } else {
+    for (const PricedPlan& plan : comparison.plans)
+      document.optional(Need::kHigh)
+          .paragraph(choice_name(comparison, plan) + ": " + plan.refused + ".");
+  }
+  document.place_warnings();
+  if (detail != Detail::kUsual) add_offer_details(document, comparison, today);
+  return document;
+}
 
 }  // namespace
 
@@ -216,18 +475,30 @@ std::size_t choice_colour(const OfferComparison& comparison, const PricedPlan& p
   return &plan == comparison.first() ? kRecommendedColour : kAlternativeColour;
 }
 
-void add_offers_answer(Document& document, const OfferComparison& comparison,
-                       std::chrono::year_month_day today) {
-  document.title(summary_text(comparison));
-  if (comparison.first()) {
-    OffersAnswer answer(comparison, today);
-    return document.shows(Detail::kVerbose) ? answer.add_in_full(document)
-                                            : answer.add_brief(document);
-  }
-  document.input_warnings(comparison.warnings);
+Table ranking_table(const OfferComparison& comparison, Date today,
+                    const std::vector<FigureColumn>& columns) {
+  std::vector<Figures> rows;
   for (const PricedPlan& plan : comparison.plans)
-    document.optional(Need::kHigh)
-        .paragraph(choice_name(comparison, plan) + ": " + plan.refused + ".");
+    if (plan.refused.empty())  // Refused plans come last.
+      rows.push_back({priced_figures(comparison, plan),
+                      {"score_usd", when(plan.lacks_utilization, "-")},
+                      {"remarks", remarks_on(comparison, plan, today)}});
+  Table table = table_of(rows, columns);
+  table.wraps = true;
+  table.rows.front().is_chosen = comparison.first()->meets_limits();
+  for (std::size_t i = 0; i < rows.size(); ++i)
+    table.rows[i].colour = choice_colour(comparison, comparison.plans[i]);
+  return table;
+}
+
+Answer offers_answer(const OfferComparison& comparison, Date today) {
+  return {.schema = "stepcast.offers/2",
+          .figures = comparison_figures(comparison, today),
+          .rows = "plans",
+          .chosen_row = "row 1",
+          .document = [&comparison, today](Detail detail) {
+            return offers_document(comparison, today, detail);
+          }};
 }
 
 }  // namespace stepcast

@@ -7,8 +7,6 @@
 #include "sim/apps/choose/search/support.h"
 #include "sim/base/numerics/portable_math.h"
 #include "sim/base/plain_text.h"
-#include "sim/base/text/human_text.h"
-#include "sim/base/text/shown_unit.h"
 #include "sim/predict/result/money.h"
 #include "sim/predict/result/run_step.h"
 #include "sim/report/evidence_report.h"
@@ -98,11 +96,10 @@ class BillOdds {
     }));
   }
 
-  std::string likely_duration() const {
-    const WholeRun fast = at(-kUpperDecile).run, slow = at(kUpperDecile).run;
-    if (!slow.ends) return "without an upper limit";
-    if (audience.is_buyer) return duration_text(fast.time) + " to " + duration_text(slow.time);
-    return unit_of_run(expected_.run.time).range(fast.time.value(), slow.time.value());
+  BillRanges ranges() const {
+    const RunLimits none;
+    return {at(score_of(none.low_probability())), at(-kUpperDecile), at(kUpperDecile),
+            at(score_of(none.high_probability()))};
   }
 
  private:
@@ -224,11 +221,6 @@ Offer offer_as_billed(const OfferComparison& comparison, std::size_t offer,
   return terms;
 }
 
-OfferComparison without_limits(OfferComparison comparison) {
-  comparison.limits = {};
-  return comparison;
-}
-
 PricedPlan priced_plan(const OfferComparison& comparison, std::size_t offer, std::size_t answer) {
   const ClusterAnswer& cluster = comparison.answers[answer];
   const Offer terms = offer_as_billed(comparison, offer, cluster);
@@ -252,11 +244,11 @@ PricedPlan priced_plan(const OfferComparison& comparison, std::size_t offer, std
   return plan;
 }
 
-std::string likely_duration_text(const OfferComparison& comparison, const PricedPlan& plan) {
+BillRanges bill_ranges(const OfferComparison& comparison, const PricedPlan& plan) {
   const ClusterAnswer& cluster = comparison.answers[plan.answer];
   const Offer terms = offer_as_billed(comparison, plan.offer, cluster);
   return BillOdds(comparison, terms, cluster, cluster.num_gpus, cluster.best->expected_step_time)
-      .likely_duration();
+      .ranges();
 }
 
 Seconds time_limit(Seconds deadline, const Offer& offer) {

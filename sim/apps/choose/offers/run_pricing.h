@@ -64,11 +64,6 @@ std::optional<std::int64_t> few_runs_on_gpu(const Report& report);
 /// measured run is near it". Returns "" if the prediction is backed by them.
 std::string evidence_gap(const Report& report);
 
-/// Returns a copy of `comparison` without a deadline or budget, so that priced_plan() gives 90 %
-/// prediction intervals. With a deadline or budget, the upper end of each interval is the quantile
-/// RunLimits::confidence instead.
-OfferComparison without_limits(OfferComparison comparison);
-
 /// Returns a copy of `comparison.offers[offer]`. For a rental, sets the copy's billing unit
 /// (`rented_in`) for the cluster and GPU count of `answer`. GPUs are billed in multiples of that
 /// unit.
@@ -79,9 +74,13 @@ Offer offer_as_billed(const OfferComparison& comparison, std::size_t offer,
 /// terms of `comparison.offers[offer]`.
 PricedPlan priced_plan(const OfferComparison& comparison, std::size_t offer, std::size_t answer);
 
-/// Formats the 80 % range of the duration of `plan`, which must not be refused: "6.30 to 10.4
-/// days".
-std::string likely_duration_text(const OfferComparison& comparison, const PricedPlan& plan);
+/// The ends of the 90 % interval and of the likely range of a run, whatever the confidence that the
+/// user asks for the limits.
+struct BillRanges {
+  Bill low, p10, p90, high;
+};
+/// `plan` must not be refused.
+BillRanges bill_ranges(const OfferComparison& comparison, const PricedPlan& plan);
 
 /// Prices the training run of the search result `answer` as if it used `gpus` GPUs and had the step
 /// time `step`. `answer` must have a plan. The fields `chance`, `offer` and `answer` of the

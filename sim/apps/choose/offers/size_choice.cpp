@@ -9,7 +9,7 @@
 #include "sim/apps/choose/offers/run_pricing.h"
 #include "sim/apps/choose/offers/size_search.h"
 #include "sim/apps/choose/search/training_changes.h"
-#include "sim/base/json_list.h"
+#include "sim/base/answer/figures.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/worker_pool.h"
 #include "sim/predict/load/load_scenario.h"
@@ -20,13 +20,11 @@ namespace {
 
 using Depth = ClusterPlans::Depth;
 
-void write_found(JsonWriter& json, const ClusterAnswer& answer) {
-  json.begin_object();
-  json.member("gpus", answer.num_gpus);
-  json.member("refused", answer.refused);
-  write_list(json, "economies", answer.economies);
-  if (answer.best) json.member("plan", plan_setting(answer.best->plan));
-  json.end_object();
+Figures found_size(const ClusterAnswer& answer) {
+  return {{"gpus", answer.num_gpus},
+          {"refused", answer.refused},
+          {"economies", answer.economies},
+          {"plan", answer.best ? plan_setting(answer.best->plan) : Datum()}};
 }
 
 /// Searches all offers that use `topology`. Returns JSON with each offer's best GPU count and plan,
@@ -42,38 +40,22 @@ std::string search_cluster(const OfferQuestion& question, const Library& library
   for (std::size_t offer = 0; offer < comparison.offers.size(); ++offer)
     if (comparison.offers[offer].topology == topology)
       findings[offer] = search_sizes(comparison, offer, clusters);
-  JsonWriter json;
-  json.begin_object();
-  json.key("offers");
-  json.begin_array();
+  std::vector<Figures> offers, searched;
   for (const auto& [offer, found] : findings) {
-    json.begin_object();
-    json.member("offer", static_cast<std::int64_t>(offer));
-    json.member("most_gpus", found.max_gpus);
-    json.key("best");
-    write_found(json, comparison.answers[found.answer]);
-    json.key("costs");
-    json.begin_array();
+    std::vector<Figures> costs;
     for (const auto& [gpus, visit] : clusters.visits(topology)) {
       if (!visit.is_searched) continue;
       const PricedPlan plan = priced_plan(comparison, offer, visit.answer);
-      if (!plan.meets_limits()) continue;
-      json.begin_object();
-      json.member("gpus", gpus);
-      json.member("usd", plan.bill.money.value());
-      json.end_object();
+      if (plan.meets_limits()) costs.push_back({{"gpus", gpus}, {"usd", plan.bill.money}});
     }
-    json.end_array();
-    json.end_object();
+    offers.push_back({{"offer", offer},
+                      {"most_gpus", found.max_gpus},
+                      {"best", found_size(comparison.answers[found.answer])},
+                      {"costs", costs}});
   }
-  json.end_array();
-  json.key("searched");
-  json.begin_array();
   for (const auto& [gpus, visit] : clusters.visits(topology))
-    if (visit.is_searched) write_found(json, comparison.answers[visit.answer]);
-  json.end_array();
-  json.end_object();
-  return json.text();
+    if (visit.is_searched) searched.push_back(found_size(comparison.answers[visit.answer]));
+  return json_text(Figures{{"offers", offers}, {"searched", searched}});
 }
 
 /// Returns a text that distinguishes offers, even if a vendor gives several of them one name.
@@ -99,7 +81,7 @@ void predict_as_saved(const OfferQuestion& question, const Library& library,
   answer.best = found_plan(scenario.plan, predict(scenario).report);
 }
 
-/// Restores `answer` from the JSON that write_found() produced in a worker process.
+/// Restores `answer` from the JSON that found_size() produced in a worker process.
 void adopt(const OfferQuestion& question, const Library& library, const JsonValue& found,
            ClusterAnswer& answer) {
   if (answer.best) return;

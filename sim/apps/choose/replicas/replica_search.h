@@ -43,7 +43,7 @@ struct ReplicaOptions {
 
 /// The counterpart of compare_offers() for a captured script: ranks the offers by varying only the
 /// number of data-parallel replicas. The first row comes from a capture for its GPU generation, and
-/// other rows may be estimates (sim/apps/choose/offers/estimated_rows.h).
+/// other rows may be estimates (is_estimated()).
 OfferComparison compare_replica_offers(const OfferQuestion& question, const ReplicaOptions& options,
                                        const Library& library);
 

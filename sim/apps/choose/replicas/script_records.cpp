@@ -4,7 +4,7 @@
 #include <bit>
 #include <memory>
 
-#include "sim/apps/choose/offers/estimated_rows.h"
+#include "sim/apps/choose/offers/compare_offers.h"
 #include "sim/apps/choose/replicas/estimated_record.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"

@@ -119,6 +119,10 @@ std::string set_options(const std::vector<std::string>& settings) {
   return text;
 }
 
+std::string economies_text(const std::vector<std::string>& settings) {
+  return " use" + set_options(settings) + "; they are slower or do not fit otherwise";
+}
+
 void write_economies(JsonWriter& json, const std::vector<std::string>& settings) {
   if (!settings.empty()) write_list(json, "settings", settings);
 }

@@ -32,6 +32,10 @@ Scenario with_economies(Scenario scenario, const std::vector<std::string>& setti
 /// Formats `settings` as command-line options: " --set A --set B".
 std::string set_options(const std::vector<std::string>& settings);
 
+/// Returns the text " use --set ...; they are ...", which lists the memory-saving `settings` and
+/// explains why they are needed. Callers prepend a subject such as "The plans on 8 GPUs".
+std::string economies_text(const std::vector<std::string>& settings);
+
 /// Writes `settings` as the JSON array "settings". Writes nothing if the list is empty.
 void write_economies(JsonWriter& json, const std::vector<std::string>& settings);
 

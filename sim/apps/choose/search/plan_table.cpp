@@ -1,8 +1,9 @@
 #include "sim/apps/choose/search/plan_table.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <cmath>
-#include <functional>
 #include <set>
 
 #include "sim/apps/choose/search/economies.h"
@@ -19,89 +20,68 @@
 #include "sim/plan/rules/composition_rules.h"
 #include "sim/predict/repair/plan_repair.h"
 #include "sim/report/owned_cost.h"
-#include "sim/report/training_cost.h"
+#include "sim/report/report_json.h"
 
 namespace stepcast {
 namespace {
 
-struct PlanColumn {
-  std::string title;
-  std::function<std::string(const FoundPlan&)> cell;
-};
-
-/// Formats the duration of the whole training run. If the scenario gives no run length, formats the
-/// time to train on 10^12 tokens.
-std::string duration_cell(const Report& report) {
-  if (!report.run)
-    return duration_text(report.expected_step_time * report.steps_per_trillion_tokens);
-  return report.run->ends ? duration_text(report.run->time) : "never ends";
-}
-/// Formats the rental cost of the whole training run, or of training on 10^12 tokens if the
-/// scenario gives no run length. Falls back to the cost of owning the GPUs if there is no rental
-/// price, and to the energy used if there is no price at all.
-std::string cost_cell(const Scenario& scenario, const Report& report) {
-  if (report.run && !report.run->ends) return "";
-  const double steps = report.steps_per_trillion_tokens;
-  const Dollars money =
-      report.run ? money_of_training(scenario, report) : money_per_step(scenario, report) * steps;
-  if (money > Dollars(0)) return money_text(money);
-  return to_text(report.run ? report.run->energy : report.energy_per_step * steps);
+/// Returns the rent or energy by which `found` is ranked, for the whole run or else for 10^12
+/// tokens. It excludes the time lost to failures.
+Figures goal_figures(const SearchResult& result, const FoundPlan& found) {
+  if (result.goal == Goal::kTime || result.plans.empty()) return {};
+  const Report& best = *result.plans.front().report;
+  const double amount =
+      found.figure *
+      (best.run && best.run->ends ? best.run->steps : best.steps_per_trillion_tokens);
+  if (result.goal == Goal::kEnergy) return {{"score_j", Joules(amount)}};
+  return {{"score_usd", Dollars(amount)}};
 }
 
-/// Returns the column with the rental cost or energy by which the plans are ranked. Its values
-/// exclude the time lost to failures.
-PlanColumn goal_column(const SearchResult& result) {
-  const Report& report = *result.plans.front().report;
-  const double steps =
-      report.run && report.run->ends ? report.run->steps : report.steps_per_trillion_tokens;
-  if (result.goal == Goal::kEnergy)
-    return {"energy", [steps](const FoundPlan& f) { return to_text(Joules(f.figure * steps)); }};
-  return {result.value_per_day > Dollars(0) ? "rent and days" : "rent",
-          [steps](const FoundPlan& f) { return money_text(Dollars(f.figure * steps)); }};
-}
-
-std::vector<PlanColumn> plan_columns(const SearchResult& result, const std::vector<PlanRow>& rows,
-                                     bool is_full) {
-  std::vector<PlanColumn> columns;
-  const auto degree = [&](const char* title, bool always, std::int64_t (*of)(const Plan&)) {
-    const auto is_used = [&](const PlanRow& row) { return of(row.plan->plan) > 1; };
-    if (always || std::ranges::any_of(rows, is_used))
-      columns.push_back({title, [of](const FoundPlan& f) { return std::to_string(of(f.plan)); }});
+std::vector<FigureColumn> plan_columns(const SearchResult& result, std::span<const Figures> rows,
+                                       bool is_full) {
+  std::vector<FigureColumn> columns = {{"row", "row"}};
+  const auto degree = [&](const char* key, const char* title, bool always) {
+    const auto is_used = [&](const Figures& row) { return row.at(key).number() > 1; };
+    if (always || std::ranges::any_of(rows, is_used)) columns.push_back({key, title});
   };
-  if (result.questions.size() > 1)
-    degree("GPUs", true, [](const Plan& p) { return p.world_size(); });
+  if (result.questions.size() > 1) degree("num_gpus", "GPUs", true);
   const bool splits_model = is_full && !is_data_parallel_only(result.techniques.framework);
-  degree("TP", splits_model, [](const Plan& p) { return p.tp; });
-  degree("PP", splits_model, [](const Plan& p) { return p.pp; });
-  degree("VPP", false, [](const Plan& p) { return p.virtual_stages; });
-  degree("EP", false, [](const Plan& p) { return p.experts.ranks; });
-  degree("CP", false, [](const Plan& p) { return p.cp; });
-  degree("DP", true, [](const Plan& p) { return p.dp; });
-  degree("MBS", true, [](const Plan& p) { return p.micro_batch_size; });
+  degree("tp", "TP", splits_model);
+  degree("pp", "PP", splits_model);
+  degree("virtual_stages", "VPP", false);
+  degree("ep", "EP", false);
+  degree("cp", "CP", false);
+  degree("dp", "DP", true);
+  degree("micro_batch_size", "MBS", true);
   const Scenario& scenario = result.questions.front();
+  const Report& best = *result.plans.front().report;
   const std::string unit = counted_in(scenario.model);
-  const ShownUnit step = unit_of_step(rows.front().plan->expected_step_time);
-  columns.push_back(
-      {"step", [step](const FoundPlan& f) { return step.text(f.expected_step_time.value()); }});
-  if (result.goal != Goal::kTime) columns.push_back(goal_column(result));
+  const std::string unit_key = best.facts->counts_tokens() ? "tokens" : "samples";
+  const ShownUnit step = unit_of_step(Seconds(*rows.front().at("expected_step_time_s").number()));
+  const auto money = [](double usd) { return money_text(Dollars(usd)); };
+  const auto share = [](int digits) {
+    return [digits](double part) { return fmt::format("{:.{}f} %", 100 * part, digits); };
+  };
+  columns.insert(
+      columns.end(),
+      {{"expected_step_time_s", "step", [step](double time) { return step.text(time); }},
+       {"score_usd", result.value_per_day > Dollars(0) ? "rent and days" : "rent", money},
+       {"score_j", "energy"}});
   if (is_full)
-    columns.insert(
-        columns.end(),
-        {{"MFU",
-          [](const FoundPlan& f) { return printed("%.1f %%", 100 * f.report->expected_mfu()); }},
-         {unit + "/s",
-          [](const FoundPlan& f) { return count_text(f.report->expected_tokens_per_s()); }}});
-  columns.push_back(
-      {"memory", [](const FoundPlan& f) { return printed("%.0f %%", 100 * f.memory_share); }});
+    columns.insert(columns.end(), {{"expected_mfu", "MFU", share(1)},
+                                   {"expected_" + unit_key + "_per_s", unit + "/s", count_text}});
+  columns.push_back({"memory_share", "memory", share(0)});
   if (!is_full && result.questions.size() == 1) return columns;
-  columns.push_back({scenario.run.has_length() ? run_length_text(scenario.run, unit)
-                                               : count_text(1e12) + " " + unit,
-                     [](const FoundPlan& f) { return duration_cell(*f.report); }});
-  if (result.goal == Goal::kTime)
-    columns.push_back(
-        {is_owned(scenario.topology) ? "owned cost" : "cost", [&result](const FoundPlan& f) {
-           return cost_cell(result.questions[f.question], *f.report);
-         }});
+  const std::string run = best.run ? "run." : "per_trillion_" + unit_key + ".";
+  columns.push_back({run + "time_s",
+                     best.run ? run_length_text(scenario.run, unit) : count_text(1e12) + " " + unit,
+                     [](double time) { return duration_text(Seconds(time)); }});
+  if (result.goal != Goal::kTime) return columns;
+  // Without any price, the energy stands for the cost.
+  const char* const cost = is_owned(scenario.topology) ? "owned cost" : "cost";
+  columns.push_back(rows.front().at("expected_cost_per_step_usd").number() > 0
+                        ? FigureColumn{run + "expected_cost_usd", cost, money}
+                        : FigureColumn{run + "energy_j", cost});
   return columns;
 }
 
@@ -195,18 +175,50 @@ std::size_t row_of(const std::vector<PlanRow>& rows, const FoundPlan& plan) {
   return row == rows.end() ? 0 : row->number;
 }
 
+Figures found_figures(const SearchResult& result, const std::vector<PlanRow>& rows,
+                      const FoundPlan& found) {
+  const Scenario& scenario = result.questions[found.question];
+  const std::vector<std::string>& settings = result.economies[found.question];
+  Figures figures = {
+      {"num_gpus", scenario.num_gpus},
+      {"settings", when(!settings.empty(), settings)},
+      plan_figures(found.plan),
+      {"expected_step_time_s", found.expected_step_time},
+      {"relative_to_best",
+       result.plans.empty() ? Datum() : found.figure / result.plans.front().figure - 1},
+      goal_figures(result, found),
+      {"memory_share", found.memory_share},
+      {"out_of_memory_chance", found.risk},
+      {"bound_by", name_of(found.bound.line)},
+      {"simulated", Figures{{"step_time_s", found.step_time}, {"bound_s", found.bound.step_time}}}};
+  if (!found.report) return figures;
+  const Report& report = *found.report;
+  return figures.add({{"row", row_of(rows, found)},
+                      {"tied", found.tied},
+                      {"probability_better", found.chance},
+                      {"is_supported", is_supported(report)},
+                      job_figures(scenario, report),
+                      report.run ? Figures() : trillion_figures(scenario, report),
+                      noted(notes_of_found(result, found)),
+                      row_name(fmt::format("row {}", row_of(rows, found)))});
+}
+
 Table plan_table(const SearchResult& result, const std::vector<PlanRow>& rows, bool is_full) {
-  const std::vector<PlanColumn> columns = plan_columns(result, rows, is_full);
-  Table table{.columns = {"row"}, .wraps = true};
-  for (const PlanColumn& column : columns) table.columns.emplace_back(column.title);
-  table.columns.push_back(text_column("settings"));
-  for (const PlanRow& plan : rows) {
-    Table::Row& row = table.add_choice(plan.number, plan.is_recommended, {});
-    for (const PlanColumn& column : columns) row.cells.push_back(column.cell(*plan.plan));
-    row.cells.push_back(settings_cell(plan, hidden_difference(result, rows, plan),
-                                      measured_own_step(result), is_full));
-    row.colour = plan.colour;
-    row.need = plan.need;
+  const std::vector<Figures> figures = list_of(rows, [&](const PlanRow& row) {
+    const std::optional<WholeRun>& run = row.plan->report->run;
+    return Figures{found_figures(result, rows, *row.plan),
+                   {"run", when(run && !run->ends, Figures{{"time_s", "never ends"}})},
+                   {"remarks", settings_cell(row, hidden_difference(result, rows, row),
+                                             measured_own_step(result), is_full)}};
+  });
+  std::vector<FigureColumn> columns = plan_columns(result, figures, is_full);
+  columns.push_back({"remarks", "settings"});
+  Table table = table_of(figures, columns);
+  table.wraps = true;
+  for (std::size_t i = 0; i < rows.size(); ++i) {
+    table.rows[i].is_chosen = rows[i].is_recommended;
+    table.rows[i].colour = rows[i].colour;
+    table.rows[i].need = rows[i].need;
   }
   return table;
 }

@@ -1,11 +1,11 @@
-// Builds the table of plans in the report of a plan search.
+// The rows of a plan search, as figures and as a table.
 #pragma once
 
 #include <string>
 #include <vector>
 
 #include "sim/apps/choose/search/search.h"
-#include "sim/base/document/table.h"
+#include "sim/base/answer/figures.h"
 
 namespace stepcast {
 
@@ -27,6 +27,10 @@ std::vector<PlanRow> shown_plans(const SearchResult& result);
 
 /// Returns the number of the row that has `plan`, or 0.
 std::size_t row_of(const std::vector<PlanRow>& rows, const FoundPlan& plan);
+
+/// Returns the figures and notes of `found`. A plan without a report has only a few.
+Figures found_figures(const SearchResult& result, const std::vector<PlanRow>& rows,
+                      const FoundPlan& found);
 
 /// Returns a table of each plan's parallel degrees, step time, memory, other settings, and value of
 /// the search objective. If `is_full` is true, the table also shows throughput and cost. Optional

@@ -5,7 +5,7 @@
 //
 //   const OpenScenario open = load_open_scenario("llama3-70b-256xh100", find_library());
 //   const SearchResult result = search({open}, {});
-//   std::puts(search_json(result).c_str());
+//   std::puts(to_json(search_answer(result)).c_str());
 #pragma once
 
 #include <algorithm>

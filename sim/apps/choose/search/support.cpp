@@ -7,6 +7,7 @@
 #include "sim/apps/choose/search/ranking.h"
 #include "sim/base/messages/audience.h"
 #include "sim/base/printed.h"
+#include "sim/report/weak_grounds.h"
 
 namespace stepcast {
 namespace {
@@ -29,30 +30,29 @@ bool is_supported(const Report& report) {
           (report.evidence.nearest_is_own || !close_limit(report.regime)));
 }
 
-std::vector<WeakGround> weak_grounds_of_choice(const Scenario& scenario, const Report& report) {
-  std::vector<WeakGround> grounds = weak_grounds(scenario, report);
-  if (scenario.recorded) return grounds;
+std::vector<Note> notes_of_choice(const Scenario& scenario, const Report& report) {
+  std::vector<Note> notes = unfitted_gpu_notes(scenario, report);
   const Training& training = scenario.training;
-  if (!training.formats.master_weights && !training.adapters && size_of(training.precision) < 4)
-    grounds.push_back({WeakGround::Code::kNoMasterWeights,
-                       "it trains without fp32 master weights, so small updates round away" +
-                           or_for_buyer("; --set training.master_weights=true keeps them")});
-  return grounds;
+  if (!scenario.recorded && !training.formats.master_weights && !training.adapters &&
+      size_of(training.precision) < 4)
+    notes.push_back(warning_note(
+        kNoMasterWeightsCode, "it trains without fp32 master weights, so small updates round away" +
+                                  or_for_buyer("; --set training.master_weights=true keeps them")));
+  return notes;
 }
 
-std::vector<WeakGround> weak_grounds_of_winner(const SearchResult& result) {
-  if (result.plans.empty()) return {};
-  const FoundPlan& winner = result.plans.front();
-  std::vector<WeakGround> grounds =
-      weak_grounds_of_choice(result.questions[winner.question], *winner.report);
-  if (!result.own) return grounds;
+std::vector<Note> notes_of_found(const SearchResult& result, const FoundPlan& found) {
+  std::vector<Note> notes = notes_of_choice(result.questions[found.question], *found.report);
+  if (!result.own || result.plans.empty() || !is_same_choice(found, result.plans.front()))
+    return notes;
   const std::optional<FoundPlan>& own = result.own->found;
-  if (own && own->report && own->question == winner.question &&
-      only_escapes_cpu_limit(*winner.report, *own->report))
-    grounds.push_back({WeakGround::Code::kEscapesCpuLimit,
-                       "the gain over your plan only escapes a predicted CPU limit, which a faster "
-                       "CPU or CUDA graphs also remove; time both plans before you switch"});
-  return grounds;
+  if (own && own->report && own->question == found.question &&
+      only_escapes_cpu_limit(*found.report, *own->report))
+    notes.push_back(
+        warning_note("escapes_cpu_limit",
+                     "the gain over your plan only escapes a predicted CPU limit, which a faster "
+                     "CPU or CUDA graphs also remove; time both plans before you switch"));
+  return notes;
 }
 
 Seconds measured_own_step(const SearchResult& result) {

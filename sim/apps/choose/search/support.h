@@ -5,7 +5,6 @@
 #include <vector>
 
 #include "sim/apps/choose/search/search.h"
-#include "sim/report/weak_grounds.h"
 
 namespace stepcast {
 
@@ -15,12 +14,14 @@ namespace stepcast {
 /// own.
 bool is_supported(const Report& report);
 
-/// Returns weak_grounds(), and what a search has given up to choose a plan for `scenario`.
-std::vector<WeakGround> weak_grounds_of_choice(const Scenario& scenario, const Report& report);
+inline constexpr const char* kNoMasterWeightsCode = "no_master_weights";
 
-/// Returns the reasons to distrust the recommended plan's prediction, or its predicted speedup over
-/// the user's plan.
-std::vector<WeakGround> weak_grounds_of_winner(const SearchResult& result);
+/// Returns the warnings about a search's choice of GPUs and training settings that `report` lacks.
+std::vector<Note> notes_of_choice(const Scenario& scenario, const Report& report);
+
+/// Returns the warnings about `found`, a plan of `result` with a report, beyond those of its
+/// prediction.
+std::vector<Note> notes_of_found(const SearchResult& result, const FoundPlan& found);
 
 /// Returns the measured step time that the scenario file gives for its own plan, or 0 if there is
 /// none.

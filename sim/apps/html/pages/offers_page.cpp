@@ -6,10 +6,8 @@
 
 #include "sim/apps/choose/offers/choice_notes.h"
 #include "sim/apps/choose/offers/decision_text.h"
-#include "sim/apps/choose/offers/estimated_rows.h"
 #include "sim/apps/choose/offers/fabric_text.h"
 #include "sim/apps/choose/offers/offers_answer.h"
-#include "sim/apps/choose/offers/offers_text.h"
 #include "sim/apps/choose/offers/run_pricing.h"
 #include "sim/apps/choose/search/setting_words.h"
 #include "sim/apps/html/pages/document_page.h"
@@ -18,7 +16,6 @@
 #include "sim/base/embedded_file.h"
 #include "sim/base/messages/audience.h"
 #include "sim/base/quantity_text.h"
-#include "sim/predict/facts.h"
 #include "sim/report/answer_parts.h"
 
 namespace stepcast {
@@ -63,7 +60,6 @@ class DecisionWriter {
   DecisionWriter(Page& page, const OfferComparison& comparison, std::chrono::year_month_day today)
       : page_(page),
         comparison_(comparison),
-        unlimited_(without_limits(comparison)),
         first_(*comparison.first()),
         limits_(comparison.limits),
         today_(today) {
@@ -72,13 +68,10 @@ class DecisionWriter {
   }
 
   void write() {
-    add_sentences(page_, "job", {job_line()});
+    add_sentences(page_, "job", {priced_job_text(comparison_)});
     if (needs_summary()) add_sentences(page_, "lead", {summary_text(comparison_)});
     add_cards();
-    std::vector<std::string> alternatives;
-    for (RowNote& note : alternative_lines(comparison_))
-      alternatives.push_back(std::move(note.text));
-    add_sentences(page_, "lead", alternatives);
+    add_sentences(page_, "lead", list_of(alternative_lines(comparison_), &RowNote::text));
     add_cautions();
     if (const std::vector<std::string> savings = saving_lines(comparison_); !savings.empty())
       add_sentences(page_, "saving", {savings.front()});
@@ -93,28 +86,11 @@ class DecisionWriter {
   }
 
  private:
-  const ClusterAnswer& answer_of(const PricedPlan& plan) const {
-    return comparison_.answers[plan.answer];
-  }
-  const Report& report_of(const PricedPlan& plan) const { return *answer_of(plan).best->report; }
-
-  /// Returns `plan` repriced with 90 % intervals for its time and cost, regardless of the
-  /// confidence level requested for the deadline and budget.
-  PricedPlan with_usual_ranges(const PricedPlan& plan) const {
-    return priced_plan(unlimited_, plan.offer, plan.answer);
-  }
-
   /// Returns whether the page needs the summary sentence. It is omitted for an hourly rental that
   /// meets the deadline and budget, because the cards at the top of the page show the same facts.
   bool needs_summary() const {
     return !first_.meets_limits() || first_.bill.owned ||
            comparison_.offers[first_.offer].min_hours > 0;
-  }
-
-  std::string job_line() const {
-    const StepFacts& facts = *report_of(first_).facts;
-    return "For " + facts.model + ", " + run_length_text(comparison_.run, facts.unit) + ", " +
-           job_summary(*answer_of(first_).scenario, facts);
   }
 
   std::string chance_title() const {
@@ -150,9 +126,7 @@ class DecisionWriter {
   }
 
   void add_cautions() {
-    std::vector<std::string> sentences;
-    for (const ChoiceCaution& caution : cautions_on_first(comparison_, today_))
-      sentences.push_back(caution.text);
+    auto sentences = list_of(cautions_on_first(comparison_, today_), &ChoiceCaution::text);
     for (const std::string& warning : note_texts(comparison_.warnings))
       sentences.push_back("Warning: " + warning);
     add_sentences(page_, "cautions", sentences);
@@ -179,7 +153,7 @@ class DecisionWriter {
     const auto is_drawable = [](const TimeAndCost& at) {
       return at.seconds > 0 && at.usd > 0 && std::isfinite(at.seconds * at.usd);
     };
-    const PricedPlan wide = with_usual_ranges(first_);
+    const BillRanges wide = bill_ranges(comparison_, first_);
     TradeoffChart chart{.low = point(wide.low), .high = point(wide.high)};
     if (!is_drawable(chart.low) || !is_drawable(chart.high)) return;
     if (limits_.deadline && !limits_.is_assumed) chart.deadline_seconds = limits_.deadline->value();
@@ -204,33 +178,26 @@ class DecisionWriter {
     page_.end_group();
   }
 
-  std::string score_cell(const PricedPlan& plan) const {
-    if (plan.lacks_utilization) return "-";
-    return money_text(Dollars(cautious_objective(comparison_, plan)));
-  }
-
   void add_ranking() {
-    TableRow header = {"Row",        "Choice", "USD per GPU hour", "Time", "Expected cost",
-                       "Budget for", "Score"};
-    if (limits_.any()) header.push_back(chance_title());
-    header.emplace_back("Remarks");
-    std::vector<TableRow> rows;
-    std::vector<std::size_t> colours;
-    for (const PricedPlan* plan : choices_) {
-      TableRow& cells = rows.emplace_back(
-          TableRow{std::to_string(row_of(comparison_, *plan)), choice_name(comparison_, *plan),
-                   price_text(plan->bill.price), duration_text(plan->bill.run.time),
-                   money_text(plan->bill.money), money_text(budget_for(*plan)), score_cell(*plan)});
-      if (limits_.any()) cells.push_back(chance_text(limits_, plan->chance));
-      cells.push_back(remarks_on(comparison_, *plan, today_));
-      colours.push_back(choice_colour(comparison_, *plan));
-    }
-    std::vector<bool> is_text(header.size(), false);
-    is_text[1] = is_text.back() = true;
-    page_.begin_group("ranking");
-    page_.table(header, rows, is_text, colours,
-                first_.meets_limits() ? std::optional<std::size_t>(0) : std::nullopt);
-    page_.end_group();
+    const auto money = [](double usd) { return money_text(Dollars(usd)); };
+    std::vector<FigureColumn> columns = {
+        {"row", "Row"},
+        {"label", "Choice"},
+        {"price_per_gpu_hour_usd", "USD per GPU hour",
+         [](double usd) { return price_text(DollarsPerHour(usd)); }},
+        {"run.time_s", "Time", [](double time) { return duration_text(Seconds(time)); }},
+        {"run.expected_cost_usd", "Expected cost", money},
+        {"budget_for_usd", "Budget for", money},
+        {"score_usd", "Score", money}};
+    if (limits_.any())
+      columns.push_back({"probability", chance_title(),
+                         [&](double chance) { return chance_text(limits_, chance); }});
+    columns.push_back({"remarks", "Remarks"});
+    Document ranking(Detail::kPage);
+    ranking.begin_group("ranking");
+    ranking.table(ranking_table(comparison_, today_, columns));
+    ranking.end_group();
+    add_document(page_, ranking, {});
   }
 
   /// Returns one sentence for each offer that cannot run the job with any number of GPUs, up to
@@ -249,8 +216,8 @@ class DecisionWriter {
   }
 
   std::string plan_text(const PricedPlan& plan) const {
-    std::string text = report_of(plan).facts->plan_summary;
-    for (const std::string& setting : answer_of(plan).economies)
+    std::string text = report_of(comparison_, plan).facts->plan_summary;
+    for (const std::string& setting : comparison_.answers[plan.answer].economies)
       text += ", " + setting_words(setting);
     return text;
   }
@@ -258,7 +225,7 @@ class DecisionWriter {
   void add_all_choices() {
     std::vector<TableRow> ranges, plans;
     for (const PricedPlan* plan : choices_) {
-      const PricedPlan wide = with_usual_ranges(*plan);
+      const BillRanges wide = bill_ranges(comparison_, *plan);
       const std::string row = std::to_string(row_of(comparison_, *plan));
       const std::string name = choice_name(comparison_, *plan);
       ranges.push_back(
@@ -299,16 +266,32 @@ class DecisionWriter {
 
   Page& page_;
   const OfferComparison& comparison_;
-  const OfferComparison unlimited_;
   const PricedPlan& first_;
   const RunLimits& limits_;
   const std::chrono::year_month_day today_;
   std::vector<const PricedPlan*> choices_;  ///< the plans that were not rejected
 };
 
+/// Adds a section with the warnings that the top of the page lacks, such as those of other rows.
+void add_further_warnings(Page& page, const OfferComparison& comparison,
+                          std::chrono::year_month_day today, std::span<const Note> printed) {
+  Answer answer = offers_answer(comparison, today);
+  answer.document = [&](Detail detail) {
+    Document section(detail);
+    section.heading("Further warnings");
+    for (const auto& top : cautions_on_first(comparison, today)) section.explains(top.note.code);
+    for (const Note& top : comparison.warnings) section.explains(top.code);
+    return section;
+  };
+  if (const Document section = document_of(answer, Detail::kPage, printed);
+      section.blocks().size() > 1)
+    add_document(page, section, {});
+}
+
 }  // namespace
 
-std::string offers_page(const OfferComparison& compared, std::chrono::year_month_day today) {
+std::string offers_page(const OfferComparison& compared, std::chrono::year_month_day today,
+                        std::span<const Note> printed) {
   const BuyerScope buyer;
   const OfferComparison comparison = as_buyer_reads(compared);
   Page page(page_headline(comparison));
@@ -321,6 +304,7 @@ std::string offers_page(const OfferComparison& compared, std::chrono::year_month
       reasons.push_back(choice_name(comparison, plan) + ": " + plan.refused + ".");
     page.list(reasons);
   }
+  add_further_warnings(page, comparison, today, printed);
   return finished_page(page);
 }
 

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <chrono>
+#include <span>
 #include <string>
 
 #include "sim/apps/choose/offers/compare_offers.h"
@@ -10,7 +11,8 @@
 namespace stepcast {
 
 /// Returns an HTML page that compares the cost of a training run under several GPU price offers.
-/// The age of each price is counted up to `today`.
-std::string offers_page(const OfferComparison& compared, std::chrono::year_month_day today);
+/// The age of each price is counted up to `today`. `printed` is as for document_of().
+std::string offers_page(const OfferComparison& compared, std::chrono::year_month_day today,
+                        std::span<const Note> printed);
 
 }  // namespace stepcast

@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "sim/apps/choose/search/plan_table.h"
-#include "sim/apps/choose/search/search_text.h"
 #include "sim/apps/html/pages/document_page.h"
 #include "sim/apps/html/pages/plot.h"
 #include "sim/base/messages/audience.h"
@@ -87,14 +86,13 @@ void add_all_plans(Page& page, const SearchResult& result) {
 
 }  // namespace
 
-std::string search_page(const SearchResult& result) {
+std::string search_page(const SearchResult& result, const Document& document) {
   const std::vector<PlanRow> rows = shown_plans(result);
-  return document_page(search_document(result, Detail::kPage),
-                       {{"plans", [&](Page& page) { add_plan_chart(page, rows); }},
-                        {"more plans", [&](Page& page) {
-                           add_rents(page, result, rows);
-                           if (!result.plans.back().report) add_all_plans(page, result);
-                         }}});
+  return document_page(document, {{"plans", [&](Page& page) { add_plan_chart(page, rows); }},
+                                  {"more plans", [&](Page& page) {
+                                     add_rents(page, result, rows);
+                                     if (!result.plans.back().report) add_all_plans(page, result);
+                                   }}});
 }
 
 }  // namespace stepcast

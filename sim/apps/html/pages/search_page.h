@@ -4,9 +4,11 @@
 #include <string>
 
 #include "sim/apps/choose/search/search.h"
+#include "sim/base/document/document.h"
 
 namespace stepcast {
 
-std::string search_page(const SearchResult& result);
+/// Renders `document`, which is that of search_answer(result).
+std::string search_page(const SearchResult& result, const Document& document);
 
 }  // namespace stepcast

@@ -1,7 +1,7 @@
 // The result rows of a search: clusters, networks, plans or RL settings. Each row links to its plan and its launch
 // script.
 
-const isOffers = (answer) => answer.schema === "stepcast.offers/1";
+const isOffers = (answer) => answer.schema === "stepcast.offers/2";
 const settingsOf = (row) => Object.fromEntries((row.settings ?? []).map((setting) => setting.trim().split(/=(.*)/s, 2)));
 
 // Returns the table rows of a search's JSON `answer`, the recommended one first. An RL search gives no rows.

@@ -112,7 +112,10 @@ function showResults(results) {
   const last = results.at(-1), blocks = [];
   byId("views").lastElementChild.hidden = results.findLast(({ scenario }) => scenario)?.has_script === false;
   const isError = !last.ok && !last.report;
-  const warnings = [...new Set(results.flatMap(({ notes }) => notes).filter(({ kind }) => kind === "warning").map(({ text }) => text))];
+  // A report has all the warnings of its answer. A launch script gets those of the prediction before it.
+  const predicted = last.action === "launch" ? JSON.parse(results.at(-2).output).coded_notes : [];
+  const notes = [...results.flatMap((result) => result.notes), ...predicted];
+  const warnings = [...new Set(notes.filter(({ kind }) => kind === "warning").map(({ text }) => text))];
   if (warnings.length > 0)
     blocks.push(element("div", { id: "warnings", className: "notice" }, ...warnings.map((text) => element("p", {}, withLabels(text)))));
   if (isError) showProblem(failureTitle(last), last.message, last.problems);

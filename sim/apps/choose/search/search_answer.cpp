@@ -1,7 +1,11 @@
-#include "sim/apps/choose/search/search_text.h"
+#include "sim/apps/choose/search/search_answer.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <cstring>
+#include <functional>
 
 #include "sim/apps/choose/search/plan_table.h"
 #include "sim/apps/choose/search/ranking.h"
@@ -17,6 +21,7 @@
 #include "sim/report/answer_parts.h"
 #include "sim/report/evidence_report.h"
 #include "sim/report/facts_report.h"
+#include "sim/report/report_json.h"
 #include "sim/topology/device_labels.h"
 
 namespace stepcast {
@@ -32,10 +37,6 @@ std::string noun(Goal goal) {
   return kAdjectives[static_cast<std::size_t>(goal)];
 }
 
-std::string row_name(const std::vector<PlanRow>& rows, const FoundPlan& plan) {
-  return std::to_string(row_of(rows, plan));
-}
-
 /// Returns a warning if the recommended plan's prediction is not backed by similar measured runs,
 /// or else "".
 std::string support_warning(const SearchResult& result, const std::vector<PlanRow>& rows) {
@@ -45,8 +46,8 @@ std::string support_warning(const SearchResult& result, const std::vector<PlanRo
   std::string warning = report.evidence.has_near_run() ? "" : "no measured run is near this plan";
   if (!limit.empty()) warning += (warning.empty() ? "" : ", and ") + limit;
   return "Time it before you rely on it: " + warning + "." +
-         (result.supported ? " Row " + row_name(rows, *result.supported) +
-                                 " is the best plan that measured runs support."
+         (result.supported ? fmt::format(" Row {} is the best plan that measured runs support.",
+                                         row_of(rows, *result.supported))
                            : "");
 }
 
@@ -86,15 +87,13 @@ std::string choice_reason(const SearchResult& result, const std::vector<PlanRow>
 std::string job_text(const SearchResult& result) {
   const Scenario& scenario = result.questions.front();
   const bool is_mixed = !scenario.topology.has_one_device();
-  std::string gpus;
-  for (const Scenario& question : result.questions)
-    gpus +=
-        (gpus.empty() ? "" : ", ") +
-        (is_mixed ? devices_text(question.topology, question.num_gpus) : count(question.num_gpus));
-  if (!is_mixed) gpus += " x " + scenario.topology.device.name;
+  const auto gpus = list_of(result.questions, [&](const Scenario& question) {
+    return is_mixed ? devices_text(question.topology, question.num_gpus) : count(question.num_gpus);
+  });
   const WorkloadFacts facts = workload_facts(scenario);
-  return facts.model + " on " + gpus + " (" + scenario.topology.name + "), " + scenario.stack.name +
-         ", global batch " + facts.batch + ", " + facts.precision_name;
+  return fmt::format("{} on {}{} ({}), {}, global batch {}, {}", facts.model, fmt::join(gpus, ", "),
+                     is_mixed ? "" : " x " + scenario.topology.device.name, scenario.topology.name,
+                     scenario.stack.name, facts.batch, facts.precision_name);
 }
 
 /// If the user's own plan is invalid or does not fit in memory, returns a message that explains
@@ -230,29 +229,8 @@ std::string certificate(const SearchResult& result) {
          " other plan is within " + percent(result.within) + " of the best.";
 }
 
-}  // namespace
-
-std::string economies_text(const std::vector<std::string>& settings) {
-  return " use" + set_options(settings) + "; they are slower or do not fit otherwise";
-}
-
-std::vector<std::string> certificate_paragraphs(const SearchResult& result) {
-  std::vector<std::string> paragraphs = {counts_text(result)};
-  if (result.variants > 0)
-    paragraphs.push_back(counted(result.variants, "slower variant") + " of these plans hidden" +
-                         or_for_form("; --variants shows them") + ".");
-  paragraphs.push_back(certificate(result));
-  if (result.uses_one_route_draw)
-    paragraphs.emplace_back(
-        "Plans were timed with one sample of ECMP routes; predict takes the median of several.");
-  paragraphs.push_back(left_out(result.techniques));
-  if (!is_data_parallel_only(result.techniques.framework))
-    paragraphs.push_back(not_searched_text(result));
-  std::erase(paragraphs, "");
-  return paragraphs;
-}
-
-Document search_document(const SearchResult& result, Detail detail, const std::string& why) {
+Document search_document(const SearchResult& result, const std::vector<PlanRow>& rows,
+                         Detail detail, const std::string& why) {
   Document document(detail);
   if (result.plans.empty()) {
     document.title("No plan fits: " + job_text(result));
@@ -263,12 +241,10 @@ Document search_document(const SearchResult& result, Detail detail, const std::s
   const FoundPlan& best = result.plans.front();
   const Scenario& scenario = result.questions[best.question];
   const Report& report = *best.report;
-  const std::vector<PlanRow> rows = shown_plans(result);
-  document.title(report.facts->model + " on " + gpus_label(scenario.topology, scenario.num_gpus) +
-                 ": " + expected_step_text(report) + ", with the plan of row " +
-                 row_name(rows, best) +
-                 (report.fit == Fit::kFits ? "" : ", " + fit_clause(report.fit)) + ".");
-  document.input_warnings(result.questions.front().coded_input_warnings);
+  document.title(fmt::format("{} on {}: {}, with the plan of row {}{}.", report.facts->model,
+                             gpus_label(scenario.topology, scenario.num_gpus),
+                             expected_step_text(report), row_of(rows, best),
+                             report.fit == Fit::kFits ? "" : ", " + fit_clause(report.fit)));
   document.gap();
   document.line("job", job_summary(scenario, *report.facts) + ", on " + scenario.topology.name,
                 ", ");
@@ -278,7 +254,7 @@ Document search_document(const SearchResult& result, Detail detail, const std::s
   add_assumed_memory(document, *report.facts);
   for (const auto& [label, text] : correction_lines(report))
     document.optional(Need::kHigh).line(label, text);
-  add_warnings(document, with_notes({}, weak_grounds_of_winner(result)));
+  document.place_warnings();
   add_plans(document, result, rows);
   document.paragraph(why);
   if (!document.shows(Detail::kVerbose)) {
@@ -304,6 +280,97 @@ Document search_document(const SearchResult& result, Detail detail, const std::s
   document.page_heading("Method");
   for (const std::string& line : certificate_paragraphs(result)) document.paragraph(line);
   return document;
+}
+
+/// Returns the figures of the user's own plan, which cannot run.
+Figures refused_own_figures(const SearchResult& result) {
+  const OwnPlan& own = *result.own;
+  const auto reason = [](const Problem& problem) { return problem.path + " " + problem.message; };
+  return {plan_figures(result.questions.front().plan),
+          {"reserved_memory_bytes", own.too_large ? own.too_large->reserved : Datum()},
+          {"memory_capacity_bytes", own.too_large ? own.too_large->capacity : Datum()},
+          {"refused", list_of(own.refused, reason)}};
+}
+
+Figures search_figures(const SearchResult& result, const std::vector<PlanRow>& rows) {
+  const Scenario& scenario = result.questions[result.plans.empty() ? 0 : result.plans[0].question];
+  const auto of_plan = [&](const FoundPlan& plan) { return found_figures(result, rows, plan); };
+  const auto if_any = [&](const std::optional<FoundPlan>& plan) {
+    return plan ? of_plan(*plan) : Datum();
+  };
+  std::vector<Datum> best_by_gpus = list_of(result.best_of_question, if_any);
+  std::erase_if(best_by_gpus, std::mem_fn(&Datum::is_absent));
+  const SearchCounts& counts = result.counts;
+  const Seconds measured = measured_own_step(result);
+  return {{"scenario", scenario.name},
+          {"model", scenario.model.name},
+          {"topology", scenario.topology.name},
+          {"stack", scenario.stack.name},
+          memory_assumption_figures(workload_facts(scenario)),
+          own_run_figures(scenario),
+          {"goal", name_of(result.goal)},
+          {"value_per_day_usd", when(result.value_per_day > Dollars(0), result.value_per_day)},
+          {"within", result.within},
+          {"complete", result.complete},
+          {"least_left", when(!result.complete, result.least_left)},
+          {"exact", result.is_exact},
+          {"headroom", result.headroom},
+          {"hidden_variants", result.variants},
+          {"counts", Figures{{"plans", counts.plans},
+                             {"too_large", counts.too_large},
+                             {"bounded", counts.bounded},
+                             {"estimated", counts.estimated},
+                             {"simulated", counts.simulated},
+                             {"failed", counts.failed},
+                             {"left", counts.left}}},
+          {"plans", list_of(result.plans, of_plan)},
+          {"best_by_gpus", best_by_gpus},
+          {"alternatives", list_of(result.alternatives, of_plan)},
+          {"best_supported", if_any(result.supported)},
+          {"riskier", if_any(result.riskier)},
+          {"own", !result.own         ? Datum()
+                  : result.own->found ? if_any(result.own->found)
+                                      : refused_own_figures(result)},
+          {"own_measured_step_time_s", when(measured > Seconds(0), measured)},
+          noted(scenario.coded_input_warnings)};
+}
+
+}  // namespace
+
+std::vector<std::string> certificate_paragraphs(const SearchResult& result) {
+  std::vector<std::string> paragraphs = {counts_text(result)};
+  if (result.variants > 0)
+    paragraphs.push_back(counted(result.variants, "slower variant") + " of these plans hidden" +
+                         or_for_form("; --variants shows them") + ".");
+  paragraphs.push_back(certificate(result));
+  if (result.uses_one_route_draw)
+    paragraphs.emplace_back(
+        "Plans were timed with one sample of ECMP routes; predict takes the median of several.");
+  paragraphs.push_back(left_out(result.techniques));
+  if (!is_data_parallel_only(result.techniques.framework))
+    paragraphs.push_back(not_searched_text(result));
+  std::erase(paragraphs, "");
+  return paragraphs;
+}
+
+Answer search_answer(const SearchResult& result, const std::string& why) {
+  const std::vector<PlanRow> rows = shown_plans(result);
+  // The CSV has the plans near the best, and then the other rows of the table.
+  const auto csv_rows = [&result, rows] {
+    std::vector<Figures> all =
+        list_of(result.plans, [&](const auto& plan) { return found_figures(result, rows, plan); });
+    for (const PlanRow& row : rows)
+      if (Figures more = found_figures(result, rows, *row.plan);
+          std::ranges::count(all, more.name, &Figures::name) == 0)
+        all.push_back(std::move(more));
+    return all;
+  };
+  return {.schema = "stepcast.search/2",
+          .figures = search_figures(result, rows),
+          .chosen_row = rows.empty() ? "" : fmt::format("row {}", row_of(rows, result.plans[0])),
+          .document = [&result, rows,
+                       why](Detail detail) { return search_document(result, rows, detail, why); },
+          .csv_rows = csv_rows};
 }
 
 std::string why_text(const SearchResult& result, const SearchResult& why) {

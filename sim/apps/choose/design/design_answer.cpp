@@ -1,14 +1,16 @@
-#include "sim/apps/choose/design/design_text.h"
+#include "sim/apps/choose/design/design_answer.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <cmath>
+#include <functional>
 #include <utility>
 
 #include "sim/apps/choose/offers/fabric_text.h"
-#include "sim/base/copy_json.h"
-#include "sim/base/json_list.h"
+#include "sim/base/json_document.h"
 #include "sim/base/messages/audience.h"
-#include "sim/base/messages/message_json.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
@@ -16,8 +18,8 @@
 #include "sim/base/text/shown_unit.h"
 #include "sim/predict/result/network_notes.h"
 #include "sim/report/answer_parts.h"
-#include "sim/report/facts_report.h"
 #include "sim/report/owned_cost.h"
+#include "sim/report/weak_grounds.h"
 #include "sim/topology/device_labels.h"
 #include "sim/topology/parts/parts_list.h"
 
@@ -64,27 +66,62 @@ std::string paragraph_of(std::initializer_list<std::string> sentences) {
   return text;
 }
 
-/// Returns a table with each network's switch count, price, step time and, if known, cost per
-/// token. The best network comes first.
-Table figures_table(const FabricComparison& comparison) {
+/// Returns the figures of `all` for whose key `keeps` is true, without any notes.
+Figures figures_if(const Figures& all, const std::function<bool(std::string_view)>& keeps) {
+  Figures kept;
+  for (const Figure& figure : all.all())
+    if (keeps(figure.key)) kept.add({figure});
+  return kept;
+}
+
+Figures design_row_name(const FabricComparison& shown, std::size_t index) {
+  return row_name(fmt::format("row {}", fabric_row(shown, index)));
+}
+
+/// Returns the figures of each network of `comparison`.
+std::vector<Figures> network_rows(const DesignResult& result, FabricComparison comparison) {
+  // The report of several jobs has their mean step, and all else is that of the first job.
+  const bool is_mean = result.jobs.size() > 1;
+  for (PricedFabric& fabric : comparison.fabrics) {
+    if (!is_mean) break;
+    fabric.candidate.scenario.reset();
+    fabric.candidate.report->notes.clear();
+  }
+  const auto applies = [&](std::string_view key) {
+    return !is_mean || !is_listed(key, "step_time_*_s relative_sigma");
+  };
+  const Datum candidates = fabrics_figures(comparison).at("candidates");
+  return list_of(*candidates.list(), [&](const Datum& row) {
+    return Figures{figures_if(*row.object(), applies), noted(row.object()->notes)};
+  });
+}
+
+/// Returns a table with the switch count, price, step time and, if known, cost per token of each
+/// network, and then the column `last`. The best network comes first.
+Table figures_table(const DesignResult& result, const FabricComparison& comparison,
+                    const FigureColumn& last) {
   const PricedFabric& chosen = chosen_of(comparison);
   const ShownUnit step = unit_of_step(chosen.candidate.report->expected_step_time);
   const ShownUnit money =
       chosen.network_price < Dollars(1e6) ? ShownUnit{1e3, "k USD"} : ShownUnit{1e6, "M USD"};
-  Table table{.columns = {"switches", money.name, "step"}, .wraps = true};
-  if (comparison.cheapest_tokens)
-    table.columns.insert(table.columns.end(), {"USD/1 T", "vs row 1"});
-  for (const std::size_t index : comparison.ranking) {
-    const PricedFabric& fabric = comparison.fabrics[index];
-    Table::Row& row =
-        table.add({with_thousands(static_cast<double>(fabric.gear.switches)),
-                   money.number(fabric.network_price.value()),
-                   step.text(fabric.candidate.report->expected_step_time.value(), kFabricDigits)});
-    if (comparison.cheapest_tokens)
-      row.cells.insert(row.cells.end(),
-                       {owned_cost_text(fabric),
-                        signed_percent(shown_excess(fabric.owned_cost, chosen.owned_cost))});
-  }
+  std::vector<FigureColumn> columns = {
+      {"switches", "switches", [](double count) { return with_thousands(count); }},
+      {"network_price_usd", money.name, [&](double usd) { return money.number(usd); }},
+      {"expected_step_time_s", "step",
+       [&](double time) { return step.text(time, kFabricDigits); }}};
+  if (constexpr const char* kCost = "owned_cost_per_trillion_tokens_usd";
+      comparison.cheapest_tokens)
+    columns.insert(columns.end(),
+                   {{kCost, "USD/1 T",
+                     [](double usd) { return with_thousands(as_shown(usd, kFabricDigits)); }},
+                    {kCost, "vs row 1", [&](double usd) {
+                       return signed_percent(shown_excess(Dollars(usd), chosen.owned_cost));
+                     }}});
+  columns.push_back(last);
+  const std::vector<Figures> rows = network_rows(result, comparison);
+  Table table =
+      table_of(list_of(comparison.ranking, [&](std::size_t i) { return rows[i]; }), columns);
+  table.wraps = true;
   return table;
 }
 
@@ -98,27 +135,20 @@ std::string link_down_cell(const FabricCandidate& candidate) {
              : "unknown";
 }
 
-Table shown_table(const FabricComparison& shown) {
-  Table table = figures_table(shown);
+Table shown_table(const DesignResult& result) {
+  const FabricComparison& shown = result.shown;
+  Table table = figures_table(result, shown, {"label", "network"});
   table.columns.insert(table.columns.begin(), "row");
-  table.columns.insert(table.columns.end(), {"link down", text_column("network")});
+  table.columns.insert(table.columns.end() - 1, "link down");
   for (std::size_t i = 0; i < table.rows.size(); ++i) {
     const PricedFabric& fabric = shown.fabrics[shown.ranking[i]];
     std::vector<std::string>& cells = table.rows[i].cells;
     cells.insert(cells.begin(), std::to_string(i + 1));
     table.rows[i].is_chosen = i == 0;
-    cells.push_back(link_down_cell(fabric.candidate));
-    cells.push_back(fabric.candidate.label + (shown.is_too_slow(fabric) ? " (too slow)" : ""));
+    cells.insert(cells.end() - 1, link_down_cell(fabric.candidate));
+    if (shown.is_too_slow(fabric)) cells.back() += " (too slow)";
     table.rows[i].colour = fabric_colour(shown, shown.ranking[i]);
   }
-  return table;
-}
-
-Table simulated_table(const FabricComparison& simulated) {
-  Table table = figures_table(simulated);
-  table.columns.push_back(text_column("network"));
-  for (std::size_t i = 0; i < table.rows.size(); ++i)
-    table.rows[i].cells.push_back(simulated.fabrics[simulated.ranking[i]].candidate.name);
   return table;
 }
 
@@ -200,10 +230,8 @@ std::string copper_text(const DesignResult& result) {
   std::string text;
   for (const auto& [nodes, rows] : spans) {
     text += text.empty() ? "A leaf's copper to the NICs must reach " + counted(nodes, "node")
-                         : ", " + std::to_string(nodes);
-    text += rows.size() == 1 ? " (row " : " (rows ";
-    for (const std::size_t row : rows)
-      text += std::to_string(row) + (row == rows.back() ? ")" : ", ");
+                         : fmt::format(", {}", nodes);
+    text += fmt::format(" ({} {})", rows.size() == 1 ? "row" : "rows", fmt::join(rows, ", "));
   }
   return text.empty() ? text : text + (has_fiber ? "; the other rows have fiber." : ".");
 }
@@ -300,19 +328,26 @@ Table jobs_table(const DesignResult& result) {
   return table;
 }
 
-/// Returns a table with the number of designs and the lowest price of each family of network
-/// designs. It lets the user see why some families are missing from the ranking.
+Figures family_figures(const DesignFamily& family) {
+  return {{"name", family.name},
+          {"designs", family.designs},
+          {"simulated", family.simulated},
+          {"least_price_usd", family.least_price},
+          {"least_owned_cost_usd", when(family.least_cost > Dollars(0), family.least_cost)}};
+}
+
+/// Returns a table that lets the user see why some families of designs are missing from the
+/// ranking.
 Table families_table(const DesignResult& result) {
   const Dollars best = chosen_of(result.shown).owned_cost;
-  Table table{.columns = {text_column("family"), "designs", "simulated", "least price"}};
-  if (result.shown.cheapest_tokens) table.columns.emplace_back("at best, vs row 1");
-  for (const DesignFamily& family : result.families) {
-    Table::Row& row = table.add({family.name, std::to_string(family.designs),
-                                 std::to_string(family.simulated), money_text(family.least_price)});
-    if (result.shown.cheapest_tokens)
-      row.cells.push_back(signed_percent(shown_excess(family.least_cost, best)));
-  }
-  return table;
+  return table_of(
+      list_of(result.families, family_figures),
+      {{"name", "family"},
+       {"designs", "designs"},
+       {"simulated", "simulated"},
+       {"least_price_usd", "least price", [](double usd) { return money_text(Dollars(usd)); }},
+       {"least_owned_cost_usd", "at best, vs row 1",
+        [&](double usd) { return signed_percent(shown_excess(Dollars(usd), best)); }}});
 }
 
 void add_design_details(Document& document, const DesignResult& result) {
@@ -329,68 +364,33 @@ void add_design_details(Document& document, const DesignResult& result) {
   document.paragraph(counts_text(result));
   document.table(families_table(result));
   document.heading("All simulated networks");
-  document.table(simulated_table(result.simulated));
+  document.table(figures_table(result, result.simulated, {"name", "network"}));
 }
 
-void write_steps(JsonWriter& json, const DesignResult& result, const SimulatedDesign& design) {
-  json.key("jobs");
-  json.begin_array();
-  for (std::size_t job = 0; job < result.jobs.size(); ++job) {
-    json.begin_object();
-    json.member("name", result.jobs[job].name);
-    json.member("share", result.jobs[job].share);
-    json.member("expected_step_time_s", design.steps[job].report.expected_step_time.value());
-    write_list(json, "settings", design.steps[job].settings);
-    json.end_object();
+/// Returns how the network `index` of `result.shown` is built, and the step of each job on it.
+Figures built_figures(const DesignResult& result, std::size_t index) {
+  const SimulatedDesign& built = result.designs[index];
+  std::vector<Figures> jobs;
+  for (const JobStep& step : built.steps) {
+    const DesignJob& job = result.jobs[jobs.size()];
+    const auto named = [&](const Note& note) { return prefixed_note(job.name + ": ", note); };
+    jobs.push_back({{"name", job.name},
+                    {"share", job.share},
+                    {"expected_step_time_s", step.report.expected_step_time},
+                    {"plan_summary", step.report.facts->plan_summary},
+                    {"settings", step.settings},
+                    // The notes of a single job are those of its network's row.
+                    when(result.jobs.size() > 1,
+                         noted(list_of(notes_of(*step.scenario, step.report), named)))});
   }
-  json.end_array();
+  return {{"is_own_fabric", !built.design},
+          {"copper_leaf_nodes", built.copper_nodes},
+          {"oversubscription", built.design ? built.design->oversubscription : Datum()},
+          {"is_non_blocking", built.design ? built.design->is_non_blocking() : Datum()},
+          {"jobs", jobs},
+          {"topology", parse_json(built.topology, "").root()},
+          design_row_name(result.shown, index)};
 }
-
-void write_shown(JsonWriter& json, const DesignResult& result) {
-  json.key("candidates");
-  json.begin_array();
-  for (const SimulatedDesign& design : result.designs) {
-    json.begin_object();
-    json.member("is_own_fabric", !design.design);
-    json.member("copper_leaf_nodes", design.copper_nodes);
-    if (design.design) {
-      json.member("oversubscription", design.design->oversubscription);
-      json.member("is_non_blocking", design.design->is_non_blocking());
-    }
-    write_steps(json, result, design);
-    json.key("topology");
-    copy_json(json, parse_json(design.topology, "").root());
-    json.end_object();
-  }
-  json.end_array();
-}
-
-void write_counts(JsonWriter& json, const DesignResult& result) {
-  json.key("counts");
-  json.begin_object(JsonWriter::Layout::kOneLine);
-  json.member("buildable", result.counts.buildable);
-  json.member("simulated", result.counts.simulated);
-  json.member("bounded", result.counts.bounded);
-  json.member("estimated", result.counts.estimated);
-  json.member("left", result.counts.left);
-  json.end_object();
-  json.key("families");
-  json.begin_array();
-  for (const DesignFamily& family : result.families) {
-    json.begin_object(JsonWriter::Layout::kOneLine);
-    json.member("name", family.name);
-    json.member("designs", family.designs);
-    json.member("simulated", family.simulated);
-    json.member("least_price_usd", family.least_price.value());
-    json.end_object();
-  }
-  json.end_array();
-  json.member("left_saving", result.left_saving);
-  json.member("has_left_plans", result.has_left_plans);
-  json.member("searched_networks", result.searched_networks);
-}
-
-}  // namespace
 
 Document design_document(const DesignResult& result, Detail detail) {
   const FabricComparison& shown = result.shown;
@@ -398,7 +398,7 @@ Document design_document(const DesignResult& result, Detail detail) {
   Document document(detail);
   document.title(design_verdict(result));
   document.gap();
-  document.table(shown_table(shown));
+  document.table(shown_table(result));
   document.gap();
   if (result.designs[shown.chosen].design) document.paragraph("Row 1: " + chosen.name + ".");
   document.paragraph(saving_text(result));
@@ -406,30 +406,61 @@ Document design_document(const DesignResult& result, Detail detail) {
   document.paragraph(paragraph_of({trade_off_text(result), planes_caveat(result)}));
   document.paragraph(copper_text(result));
   document.optional(Need::kHigh).paragraph(tie_text(shown));
-  for (const Note& note : result.notes) document.paragraph(note.text);
+  for (const Note& note : result.notes) {
+    document.paragraph(note.text);
+    document.explains(note.code);
+  }
   document.optional(Need::kHigh).paragraph(columns_text(shown));
   document.paragraph(paragraph_of({jobs_text(result), plan_of_row_1(result), left_text(result)}));
   document.paragraph(assumptions_text(shown));
+  document.place_warnings();
   document.figure("networks");
   if (document.shows(Detail::kVerbose)) add_design_details(document, result);
   return document;
 }
 
-std::string design_json(const DesignResult& result, const std::vector<Note>& warnings) {
-  JsonWriter json;
-  json.begin_object();
-  json.member("schema", "stepcast.networks/1");
-  write_warnings(json, warnings);
-  write_fabrics(json, result.shown);
-  json.key("design");
-  json.begin_object();
-  json.member("num_nodes", result.num_nodes);
-  write_counts(json, result);
-  write_list(json, "notes", note_texts(result.notes));
-  write_shown(json, result);
-  json.end_object();
-  json.end_object();
-  return json.text();
+}  // namespace
+
+Answer design_answer(const DesignResult& result) {
+  std::vector<Figures> shown = network_rows(result, result.shown), built, others;
+  for (std::size_t index = 0; index < shown.size(); ++index) {
+    shown[index].add({design_row_name(result.shown, index)});
+    built.push_back(built_figures(result, index));
+  }
+  const auto is_main = [](std::string_view key) {
+    return is_listed(key,
+                     "name label expected_step_time_s switches transceivers *_price_usd "
+                     "owned_cost_per_trillion_tokens_usd plan_text");
+  };
+  const auto name_in = [](const Figures& row) { return row.at("name").text(); };
+  for (const Figures& row : network_rows(result, result.simulated))
+    if (std::ranges::count(shown, name_in(row), name_in) == 0)
+      others.push_back(figures_if(row, is_main));
+  const DesignCounts& counts = result.counts;
+  const Figures design = {{"num_nodes", result.num_nodes},
+                          {"counts", Figures{{"buildable", counts.buildable},
+                                             {"simulated", counts.simulated},
+                                             {"bounded", counts.bounded},
+                                             {"estimated", counts.estimated},
+                                             {"left", counts.left}}},
+                          {"families", list_of(result.families, family_figures)},
+                          {"left_saving", result.left_saving},
+                          {"has_left_plans", result.has_left_plans},
+                          {"searched_networks", result.searched_networks},
+                          {"candidates", built},
+                          {"other_networks", others}};
+  const auto csv_rows = [shown, others] {
+    std::vector<Figures> rows = list_of(shown, fabric_csv_row);
+    for (const Figures& row : others) rows.push_back(fabric_csv_row(row));
+    return rows;
+  };
+  return {.schema = "stepcast.networks/2",
+          .figures = {{"networks", fabrics_figures(result.shown).add("candidates", shown)},
+                      {"design", design},
+                      noted(result.notes)},
+          .chosen_row = "row 1",
+          .document = [&](Detail detail) { return design_document(result, detail); },
+          .csv_rows = csv_rows};
 }
 
 }  // namespace stepcast
