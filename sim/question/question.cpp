@@ -6,7 +6,7 @@
 #include <filesystem>
 #include <utility>
 
-#include "sim/apps/choose/offers/price_warnings.h"
+#include "sim/apps/choose/offers/offer_files.h"
 #include "sim/apps/interop/importers/fine_tuning/rl_methods.h"
 #include "sim/apps/interop/importers/own_keys.h"
 #include "sim/apps/judge/runs/judged_runs.h"

@@ -42,7 +42,7 @@ struct RunSettings {
   std::int64_t spare_nodes = 0;    ///< extra rented nodes that are idle until a node fails
   /// `setup` is the time to start the machines, load the model and save the result. `min_rental` is
   /// the minimum billed duration. A prediction treats an unset value as zero, whereas a comparison
-  /// of clusters uses the default in sim/apps/choose/offers/rental.h.
+  /// of clusters uses the default in sim/apps/choose/offers/run_pricing.h.
   std::optional<Seconds> setup = {}, min_rental = {};
   KeptData kept = {};  ///< storage and egress; billed if an offer prices them
   /// The time that a project needs beyond all of the above, as a fraction of the run without its

@@ -7,7 +7,6 @@
 #include "sim/apps/choose/offers/decision_text.h"
 #include "sim/apps/choose/offers/offer_files.h"
 #include "sim/apps/choose/offers/offers_answer.h"
-#include "sim/apps/choose/offers/rental.h"
 #include "sim/apps/choose/offers/run_pricing.h"
 #include "sim/apps/choose/offers/size_search.h"
 #include "sim/predict/load/load_scenario.h"

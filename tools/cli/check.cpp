@@ -8,7 +8,6 @@
 
 #include "sim/apps/choose/offers/offer_files.h"
 #include "sim/apps/choose/offers/offer_networks.h"
-#include "sim/apps/choose/offers/price_warnings.h"
 #include "sim/base/input/input_file.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/messages/message_json.h"

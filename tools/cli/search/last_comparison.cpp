@@ -5,7 +5,7 @@
 
 #include "sim/apps/choose/offers/offer_files.h"
 #include "sim/apps/choose/offers/offers_answer.h"
-#include "sim/apps/choose/offers/repricing.h"
+#include "sim/apps/choose/offers/run_pricing.h"
 #include "sim/apps/html/pages/offers_page.h"
 #include "sim/base/copy_json.h"
 #include "tools/cli/common/output_arguments.h"

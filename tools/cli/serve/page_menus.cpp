@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "sim/apps/choose/search/setting_words.h"
+#include "sim/apps/choose/search/economies.h"
 #include "sim/base/plain_text.h"
 #include "sim/model/optimizers.h"
 #include "sim/plan/fields/fields.h"

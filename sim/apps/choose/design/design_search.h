@@ -2,9 +2,9 @@
 //
 // Every candidate design is priced first. Assuming the step time of an ideal network then gives a
 // lower bound on the design's cost per token. The designs that this bound does not prune are
-// simulated in order of estimated cost (step_estimate.h), until no remaining design is expected to
-// be better or the simulation budget is spent. Parallelism plans are searched on the ideal network,
-// and again on slow networks, which may favor a different plan.
+// simulated in order of estimated cost (design_trials.cpp), until no remaining design is expected
+// to be better or the simulation budget is spent. Parallelism plans are searched on the ideal
+// network, and again on slow networks, which may favor a different plan.
 #pragma once
 
 #include <functional>

@@ -2,10 +2,15 @@
 
 #include <algorithm>
 #include <functional>
+#include <limits>
+#include <numeric>
+#include <optional>
+#include <set>
+#include <utility>
 
-#include "sim/apps/choose/search/least_effort.h"
-#include "sim/apps/choose/search/step_floors.h"
+#include "sim/apps/choose/search/search.h"
 #include "sim/base/plain_text.h"
+#include "sim/frameworks/framework_rules.h"
 #include "sim/predict/load/load_scenario.h"
 #include "sim/scenario/written_out.h"
 
@@ -15,6 +20,75 @@ namespace {
 /// The effort of a search that only has to improve on a plan from another GPU count. Such a plan is
 /// usually the best one already.
 constexpr double kEffortAfterScreening = 0.4;
+
+constexpr Seconds kWithoutPlan(std::numeric_limits<double>::infinity());
+
+Seconds least_bound(const Scenario& scenario, const SearchOptions& options,
+                    const OptionalSearchAxes& techniques) {
+  PlanBounds bounds(scenario, options.shared_passes);
+  Seconds least = kWithoutPlan;
+  for_each_plan(scenario, options.pattern, techniques, [&](Plan plan) {
+    if (plan.recompute == Recompute::kToFit) {
+      plan.recompute = Recompute::kBlock;
+      plan.recompute_detail.layers = 1;
+    }
+    if (const PlanBound bound = bounds.of(plan); bound.may_fit())
+      least = std::min(least, bound.step_time);
+  });
+  return least;
+}
+
+/// Returns the smallest lower bound on the step time over all plans that may fit in the GPU memory
+/// of `scenario`, with or without the memory-saving settings in options.economies. Returns infinity
+/// if no plan can fit. Enumerating all plans is affordable only for frameworks limited to data
+/// parallelism, so the result is 0 for other frameworks.
+Seconds plan_floor(const Scenario& scenario, const SearchOptions& options) {
+  if (!is_data_parallel_only(options.techniques.framework) || !scenario.further_devices.empty())
+    return Seconds(0);
+  const Scenario usual = with_harmless_economies(scenario, options);
+  Seconds least = least_bound(usual, options, options.techniques);
+  // Compute the lower bound both with and without the memory-saving settings. These settings let
+  // faster plans fit in memory, but can rule out other plans. For example, 8-bit Adam cannot be
+  // combined with sharding.
+  Scenario frugal = usual;
+  bool differs = false;
+  for (const Economy& economy : options.economies)
+    if (!economy.is_harmless) differs |= economy.apply(frugal);
+  if (differs) least = std::min(least, least_bound(frugal, options, options.techniques));
+  if (least < kWithoutPlan) return least;
+  OptionalSearchAxes last_resorts = options.techniques;
+  last_resorts.context_parallel = last_resorts.offload = true;
+  return least_bound(usual, options, last_resorts);
+}
+
+/// Returns a lower bound on the total GPU time of one step under any plan. It is the kernel time on
+/// a single GPU with unlimited memory, using the best of a few microbatch sizes, and excluding
+/// recomputation, communication and the optimizer. `scenario` must have one GPU. Returns 0 if no
+/// single-GPU plan is valid.
+Seconds kernel_floor(Scenario scenario, const SearchOptions& options) {
+  constexpr Bytes kUnlimitedMemory(std::int64_t{1} << 50);
+  if (!scenario.further_devices.empty()) return Seconds(0);
+  scenario = with_harmless_economies(std::move(scenario), options);
+  scenario.topology.device.memory_capacity = kUnlimitedMemory;
+  // Try both small and large microbatches. Small microbatches need the least padding. Large
+  // microbatches give the most efficient GEMMs, comparable to the expert GEMMs under expert
+  // parallelism.
+  std::set<std::int64_t> sizes;
+  for (const std::int64_t size : {1, 4, 64})
+    sizes.insert(std::gcd(size, scenario.training.global_batch_size));
+  std::optional<PlanBounds> bounds;
+  std::optional<Seconds> least;
+  for (const std::int64_t size : sizes) {
+    Plan plan;
+    plan.micro_batch_size = size;
+    plan = canonical(std::move(plan), scenario);
+    if (!plan_problems(scenario, plan).empty()) continue;
+    if (!bounds) bounds.emplace(scenario, options.shared_passes);
+    const Seconds time = bounds->of(plan).compute;
+    least = std::min(least.value_or(time), time);
+  }
+  return least.value_or(Seconds(0));
+}
 
 }  // namespace
 

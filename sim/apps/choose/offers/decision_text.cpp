@@ -7,7 +7,6 @@
 #include <cmath>
 #include <set>
 
-#include "sim/apps/choose/offers/rental.h"
 #include "sim/apps/choose/offers/run_pricing.h"
 #include "sim/base/answer/figures.h"
 #include "sim/base/messages/audience.h"

@@ -1,5 +1,5 @@
 // Loads GPU price offers from a JSON file (tools/manual/scenario.md), or from a table whose column
-// names are the JSON keys.
+// names are the JSON keys. Also compares the prices that a user states with the catalog's.
 #pragma once
 
 #include <string>
@@ -32,5 +32,13 @@ std::vector<Offer> load_offers(const std::string& path, const Library& library,
 /// instead.
 Offer offer_of_topology(const Topology& topology);
 Offer offer_of_topology(const std::string& name_or_path, const Library& library);
+
+/// Calls `warn` if the `rent` of one GPU of `topology` is far from the catalog's.
+void check_rent(DollarsPerHour rent, const Topology& topology, const Library& library,
+                const NoteListener& warn);
+
+/// Calls `warn` if the rent or the capital of `offer` is far from the catalog's for its GPU, and
+/// for each such price of a part. Does nothing if the offer's topology cannot be loaded.
+void check_offer_prices(const Offer& offer, const Library& library, const NoteListener& warn);
 
 }  // namespace stepcast

@@ -6,11 +6,17 @@
 // the deadline and the budget is the normal CDF of the largest z-score that meets both.
 #pragma once
 
+#include <cstdint>
 #include <limits>
 #include <optional>
+#include <string>
+#include <vector>
 
 #include "sim/apps/choose/offers/compare_offers.h"
 #include "sim/report/owned_cost.h"
+#include "sim/run/offer.h"
+#include "sim/topology/topology.h"
+#include "sim/workload/step_facts.h"
 
 namespace stepcast {
 
@@ -106,5 +112,27 @@ struct Purchase {
 /// buys its nodes, or if its topology has no purchase price.
 std::optional<Purchase> purchase_instead_of(const OfferComparison& comparison,
                                             const PricedPlan& plan);
+
+/// Returns `run` with default values for the setup time and the minimum billed time of a rental of
+/// `gpus` GPUs, or of more if `offer` bills them. The setup time includes loading and saving the
+/// model that `facts` describes. Values that are already set are kept.
+RunSettings as_rented(RunSettings run, const Offer& offer, const WorkloadFacts& facts,
+                      std::int64_t gpus);
+
+/// Returns the billing unit in GPUs: a rental of `gpus` GPUs is rounded up to a multiple of it. If
+/// neither `offer` nor `topology` specifies a unit, it is one node for a multi-node job on
+/// identical nodes, and one GPU otherwise. Only the offer's own unit applies to a purchase, or
+/// can round beyond the offer's size.
+std::int64_t billing_unit(const Offer& offer, const Topology& topology, std::int64_t gpus);
+
+/// Turns `offer` into a rental at the user's `price`, and clears its market price range and its
+/// date. `source` names the flag or file that supplied the price.
+void set_quoted_price(Offer& offer, DollarsPerHour price, const std::string& source);
+
+/// Replaces each offer of `comparison` with the element of `offers` at the same index, and
+/// recomputes the costs and the ranking. Drops the results that would need a new search: the
+/// suggestions for saving money and for a larger batch size, the network comparison and the list of
+/// omitted clusters. The GPU counts are kept, although a new search might find better counts.
+OfferComparison repriced(OfferComparison comparison, std::vector<Offer> offers);
 
 }  // namespace stepcast

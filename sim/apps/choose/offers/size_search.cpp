@@ -6,7 +6,6 @@
 #include <numeric>
 #include <set>
 
-#include "sim/apps/choose/offers/rental.h"
 #include "sim/apps/choose/offers/run_pricing.h"
 #include "sim/plan/rules/divisors.h"
 #include "sim/predict/facts.h"

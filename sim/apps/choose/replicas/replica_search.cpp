@@ -7,8 +7,6 @@
 #include <utility>
 
 #include "sim/apps/choose/offers/contenders.h"
-#include "sim/apps/choose/offers/rental.h"
-#include "sim/apps/choose/offers/repricing.h"
 #include "sim/apps/choose/offers/run_pricing.h"
 #include "sim/apps/choose/offers/savings.h"
 #include "sim/apps/choose/offers/size_search.h"

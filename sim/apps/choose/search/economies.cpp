@@ -4,7 +4,6 @@
 #include <memory>
 #include <utility>
 
-#include "sim/apps/choose/search/setting_words.h"
 #include "sim/base/json_list.h"
 #include "sim/base/messages/audience.h"
 #include "sim/model/composition.h"
@@ -89,6 +88,19 @@ constexpr Economy kEconomies[] = {
     {"training.optimizer", use_8_bit_adam},
 };
 
+constexpr NamedSetting kNamedSettings[] = {
+    {"training.batching=padding_free", "padding-free batches"},
+    {"training.batching=packed", "packed samples"},
+    {"plan.recompute=full", "full recomputation"},
+    {"plan.recompute=selective", "selective recomputation"},
+    {"plan.recompute=none", "no recomputation"},
+    {"training.loss=chunked", "a chunked loss"},
+    {"training.optimizer=adam_8bit", "8-bit Adam"},
+    {"training.moment_dtype=fp32", "fp32 moments for the embedding"},
+    {"training.master_weights=false", "no fp32 master weights"},
+    {"training.adapters.upcast_frozen=false", "frozen weights in 16 bits"},
+};
+
 }  // namespace
 
 std::span<const Economy> economies() { return kEconomies; }
@@ -125,6 +137,17 @@ std::string economies_text(const std::vector<std::string>& settings) {
 
 void write_economies(JsonWriter& json, const std::vector<std::string>& settings) {
   if (!settings.empty()) write_list(json, "settings", settings);
+}
+
+std::span<const NamedSetting> named_settings() { return kNamedSettings; }
+
+std::string setting_words(std::string_view setting) {
+  const auto* const named = std::ranges::find(kNamedSettings, setting, &NamedSetting::technical);
+  if (named != std::end(kNamedSettings)) return std::string(named->plain);
+  std::string words(setting.substr(setting.rfind('.', setting.find('=')) + 1));
+  std::ranges::replace(words, '_', ' ');
+  std::ranges::replace(words, '=', ' ');
+  return words;
 }
 
 }  // namespace stepcast

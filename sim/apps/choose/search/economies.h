@@ -39,4 +39,17 @@ std::string economies_text(const std::vector<std::string>& settings);
 /// Writes `settings` as the JSON array "settings". Writes nothing if the list is empty.
 void write_economies(JsonWriter& json, const std::vector<std::string>& settings);
 
+struct NamedSetting {
+  std::string_view technical, plain;
+};
+
+/// Returns the table of settings that have a hand-written description. For example,
+/// "training.batching=padding_free" is described as "padding-free batches".
+std::span<const NamedSetting> named_settings();
+
+/// Returns a plain-English description of a `setting` of the form "path=value". If named_settings()
+/// has no entry for it, the description is derived from the field name and value:
+/// "plan.zero_stage=2" gives "zero stage 2".
+std::string setting_words(std::string_view setting);
+
 }  // namespace stepcast

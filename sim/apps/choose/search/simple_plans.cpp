@@ -6,7 +6,6 @@
 #include <set>
 #include <utility>
 
-#include "sim/apps/choose/search/least_effort.h"
 #include "sim/apps/choose/search/ranking.h"
 #include "sim/apps/choose/search/search.h"
 #include "sim/frameworks/framework_rules.h"

@@ -1,7 +1,7 @@
 #include "sim/apps/choose/search/training_changes.h"
 
+#include "sim/apps/choose/search/economies.h"
 #include "sim/apps/choose/search/search.h"
-#include "sim/apps/choose/search/setting_words.h"
 #include "sim/plan/fields/fields.h"
 #include "sim/plan/microbatches.h"
 

@@ -9,7 +9,7 @@
 #include "sim/apps/choose/offers/fabric_text.h"
 #include "sim/apps/choose/offers/offers_answer.h"
 #include "sim/apps/choose/offers/run_pricing.h"
-#include "sim/apps/choose/search/setting_words.h"
+#include "sim/apps/choose/search/economies.h"
 #include "sim/apps/html/pages/document_page.h"
 #include "sim/apps/html/pages/fabrics_page.h"
 #include "sim/apps/html/pages/tradeoff_chart.h"

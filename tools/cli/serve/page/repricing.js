@@ -1,5 +1,5 @@
 // Updates a cluster comparison when the user changes a price. The worker process that ran the search recomputes the
-// costs, re-ranks the results and writes a new report (sim/apps/choose/offers/repricing.h), which is much faster than a new search.
+// costs, re-ranks the results and writes a new report (sim/apps/choose/offers/run_pricing.h), which is much faster than a new search.
 
 // The displayed cluster comparison, or null. `search` is the command's result, and `answer` is its parsed JSON output.
 let shownOffers = null;

@@ -1,7 +1,7 @@
 // Shows flags and settings under the labels of the page's controls. The sentences around them come from the program,
 // which words them for the page (sim/base/messages/audience.h).
 
-// Maps "path=value" to a readable name for that setting. The server supplies the names (sim/apps/choose/search/setting_words.h).
+// Maps "path=value" to a readable name for that setting. The server supplies the names (sim/apps/choose/search/economies.h).
 const settingNames = new Map();
 const VALUE_NAMES = { true: "on", false: "off", one_f_one_b: "1F1B" };
 
