@@ -160,7 +160,7 @@ stepcast_write_components()
 
 # The commands that need no kernels compile alike with and without them, so adding kernels does not rebuild them.
 file(GLOB cli_sources CONFIGURE_DEPENDS tools/cli/*.cpp tools/cli/capture/*.cpp tools/cli/common/*.cpp
-     tools/cli/search/*.cpp tools/cli/spelling/*.cpp tools/cli/topology/*.cpp)
+     tools/cli/search/*.cpp tools/cli/spelling/*.cpp)
 list(FILTER cli_sources EXCLUDE REGEX "/without_kernels\\.cpp$")
 file(GLOB kernel_commands CONFIGURE_DEPENDS tools/cli/live/*.cpp tools/cli/profile/*.cpp)
 set(cli_libraries stepcast_topologies stepcast_question stepcast_rl_tables stepcast_schema stepcast_pages

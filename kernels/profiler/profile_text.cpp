@@ -3,8 +3,6 @@
 #include <algorithm>
 
 #include "sim/base/error.h"
-#include "sim/base/json_list.h"
-#include "sim/base/json_writer.h"
 #include "sim/base/printed.h"
 
 namespace stepcast {
@@ -95,44 +93,29 @@ std::string profile_table(const Device& device, const ProfileRun& run,
          lines;
 }
 
-std::string profile_json(const Device& device, const ProfileRun& run, const FittedProfile& fitted,
-                         const ProfileUse& use) {
-  JsonWriter json;
-  json.begin_object();
-  json.member("device", device.name);
-  json.member("kernels", num_timed(run));
-  json.member("kept", run.kept);
-  json.member("points", num_points(fitted.profile));
-  json.key("refused");
-  json.begin_array();
-  for (const auto& [kernel, why] : run.refused) {
-    json.begin_object(JsonWriter::Layout::kOneLine);
-    json.member("kernel", to_text(kernel));
-    json.member("reason", why);
-    json.end_object();
-  }
-  json.end_array();
-  json.member("unknown", run.unknown);
-  json.member("samples", run.samples);
-  json.member("dropped_samples", run.dropped);
-  json.member("complete", run.complete);
-  json.key("models");
-  json.begin_array();
-  for (const ModelError& error : fitted.errors) {
-    json.begin_object(JsonWriter::Layout::kOneLine);
-    json.member("name", error.name);
-    json.member("fitted_shapes", error.fitted);
-    json.member("held_out_shapes", error.held_out);
-    json.member("median_abs", error.median_abs);
-    json.member("p90_abs", error.p90_abs);
-    json.member("bias", error.bias);
-    json.end_object();
-  }
-  json.end_array();
-  if (!use.assumptions.empty()) write_list(json, "assumptions", note_texts(use.assumptions));
-  if (!use.predict_command.empty()) write_list(json, "predict_command", use.predict_command);
-  json.end_object();
-  return json.text();
+Figures profile_run_figures(const Device& device, const ProfileRun& run,
+                            const FittedProfile& fitted) {
+  const auto of_refused = [](const auto& refused) {
+    return Figures{{"kernel", to_text(refused.first)}, {"reason", refused.second}};
+  };
+  const auto of_model = [](const ModelError& error) {
+    return Figures{{"name", error.name},
+                   {"fitted_shapes", error.fitted},
+                   {"held_out_shapes", error.held_out},
+                   {"median_abs", error.median_abs},
+                   {"p90_abs", error.p90_abs},
+                   {"bias", error.bias}};
+  };
+  return {{"device", device.name},
+          {"kernels", num_timed(run)},
+          {"kept", run.kept},
+          {"points", num_points(fitted.profile)},
+          {"refused", list_of(run.refused, of_refused)},
+          {"unknown", run.unknown},
+          {"samples", run.samples},
+          {"dropped_samples", run.dropped},
+          {"complete", run.complete},
+          {"models", list_of(fitted.errors, of_model)}};
 }
 
 }  // namespace stepcast

@@ -6,6 +6,7 @@
 
 #include "kernels/profiler/profile_fit.h"
 #include "kernels/profiler/profile_run.h"
+#include "sim/base/answer/figures.h"
 #include "sim/base/messages/note.h"
 
 namespace stepcast {
@@ -27,11 +28,8 @@ struct ProfileUse {
   std::vector<std::string> predict_command{};  ///< its words; empty: there is none
 };
 
-/// {"device", "kernels", "kept", "points", "refused": [{"kernel", "reason"}], "unknown", "samples",
-/// "dropped_samples", "complete", "models": [{"name", "fitted_shapes", "held_out_shapes",
-/// "median_abs", "p90_abs", "bias"}]}; errors are fractions. The lists of `use` follow
-/// unless they are empty.
-std::string profile_json(const Device& device, const ProfileRun& run, const FittedProfile& fitted,
-                         const ProfileUse& use = {});
+/// Returns the figures of profile_table(). Errors are fractions.
+Figures profile_run_figures(const Device& device, const ProfileRun& run,
+                            const FittedProfile& fitted);
 
 }  // namespace stepcast

@@ -1,13 +1,13 @@
 #include "sim/report/work_comparison.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <array>
 #include <cmath>
 #include <map>
 
-#include "sim/base/json_list.h"
-#include "sim/base/messages/message_json.h"
-#include "sim/base/printed.h"
+#include "sim/base/answer/plain_answer.h"
 #include "sim/base/quantity_text.h"
 #include "sim/base/text/human_text.h"
 #include "sim/predict/programs.h"
@@ -36,6 +36,7 @@ constexpr SectionRow kSections[] = {
 struct StepWork {
   std::shared_ptr<const StepFacts> facts;
   std::size_t ranks = 0;
+  std::vector<Note> notes = {};
   std::array<std::map<std::string, double>, std::size(kSections)> amounts = {};
 };
 
@@ -65,7 +66,7 @@ void add_op(const Op& op, const Program& program, double times, StepWork& work) 
 StepWork work_of(const Scenario& scenario) {
   const Job job = lower_scenario(scenario, ProgramUse::kTiming);
   const Report report = memory_report(scenario, job);
-  StepWork work{report.facts, job.ranks.size()};
+  StepWork work{report.facts, job.ranks.size(), report.notes};
   const PeakMemory& peak = report.memory[report.fullest_stage].peak;
   for (std::size_t category = 0; category < peak.at_peak.size(); ++category)
     work.amounts[kMemory][std::string(name_of(static_cast<BufferCategory>(category)))] =
@@ -96,19 +97,37 @@ std::string amount_text(double amount, Unit unit) {
   return unit == Unit::kFlops ? to_text(Flops(amount)) : with_thousands(amount);
 }
 
-void write_amount(JsonWriter& json, const ComparedAmount& amount) {
-  json.begin_object(JsonWriter::Layout::kOneLine);
-  json.member("name", amount.name);
-  json.member("a", amount.a);
-  json.member("b", amount.b);
-  json.end_object();
+Figures amount_figures(const ComparedAmount& amount) {
+  return {{"name", amount.name},
+          {"a", amount.a},
+          {"b", amount.b},
+          {"difference", amount.b > 0 ? Datum(amount.a / amount.b - 1) : nullptr}};
+}
+
+std::vector<ComparedAmount> total_and_parts(const ComparedSection& section) {
+  std::vector<ComparedAmount> amounts = section.parts;
+  amounts.insert(amounts.begin(), section.total);
+  return amounts;
+}
+
+Table amounts_table(const ComparedSection& section) {
+  Table table{.columns = {number_column("A", 14), number_column("B", 13), "A / B - 1",
+                          text_column(section.title)},
+              .indent = 0};
+  for (const ComparedAmount& amount : total_and_parts(section))
+    table.add({amount_text(amount.a, section.unit), amount_text(amount.b, section.unit),
+               amount.b > 0 ? fmt::format("{:+.1f} %", 100 * (amount.a / amount.b - 1)) : "-",
+               amount.name});
+  return table;
 }
 
 }  // namespace
 
 WorkComparison compare_work(const Scenario& a, const Scenario& b) {
   StepWork first = work_of(a), second = work_of(b);
-  WorkComparison comparison{first.facts->description, second.facts->description, {}, {}};
+  WorkComparison comparison{first.facts->description, second.facts->description, {}, {}, {}};
+  comparison.scenarios = {{{"scenario", a.name}, row_name("A"), noted(first.notes)},
+                          {{"scenario", b.name}, row_name("B"), noted(second.notes)}};
   for (std::size_t index = 0; index < std::size(kSections); ++index)
     comparison.sections.push_back(compared(index, first, second));
   const auto warn_unless_equal = [&](const char* what, auto of_a, auto of_b) {
@@ -131,43 +150,30 @@ WorkComparison compare_work(const Scenario& a, const Scenario& b) {
   return comparison;
 }
 
-std::string work_comparison_table(const WorkComparison& comparison) {
-  std::string text = "A  " + comparison.a + "\nB  " + comparison.b + "\n";
-  for (const std::string& warning : note_texts(comparison.warnings))
-    text += "warning: " + warning + "\n";
-  for (const ComparedSection& section : comparison.sections) {
-    if (section.parts.empty()) continue;
-    const auto add_row = [&](const ComparedAmount& amount) {
-      const std::string ratio =
-          amount.b > 0 ? printed("%+.1f %%", 100 * (amount.a / amount.b - 1)) : "-";
-      text +=
-          printed("%14s %14s %10s  %s\n", amount_text(amount.a, section.unit).c_str(),
-                  amount_text(amount.b, section.unit).c_str(), ratio.c_str(), amount.name.c_str());
-    };
-    text += printed("\n%14s %14s %10s  %s\n", "A", "B", "A / B - 1", section.title.c_str());
-    add_row(section.total);
-    std::ranges::for_each(section.parts, add_row);
-  }
-  return text;
-}
-
-std::string work_comparison_json(const WorkComparison& comparison) {
-  JsonWriter json;
-  json.begin_object();
-  json.member("schema", "stepcast.compare_work/1");
-  json.member("a", comparison.a);
-  json.member("b", comparison.b);
-  write_list(json, "warnings", note_texts(comparison.warnings));
-  write_coded_notes(json, "coded_notes", comparison.warnings);
-  for (const ComparedSection& section : comparison.sections) {
-    json.key(section.key);
-    json.begin_array();
-    write_amount(json, section.total);
-    for (const ComparedAmount& part : section.parts) write_amount(json, part);
-    json.end_array();
-  }
-  json.end_object();
-  return json.text();
+Answer work_comparison_answer(const WorkComparison& comparison) {
+  Figures sections;
+  for (const ComparedSection& section : comparison.sections)
+    sections.add(section.key, list_of(total_and_parts(section), amount_figures));
+  const auto document = [&](Detail detail) {
+    Document text(detail);
+    text.page_title("The work of two steps");
+    text.verbatim(fmt::format("A  {}\nB  {}\n", comparison.a, comparison.b));
+    text.place_warnings();
+    for (const ComparedSection& section : comparison.sections) {
+      if (section.parts.empty()) continue;
+      text.gap();
+      text.table(amounts_table(section));
+    }
+    return text;
+  };
+  return {.schema = "stepcast.compare_work/2",
+          .figures = {{"a", comparison.a},
+                      {"b", comparison.b},
+                      {"scenarios", comparison.scenarios},
+                      sections,
+                      noted(comparison.warnings)},
+          .document = document,
+          .csv_rows = [sections] { return rows_of_lists(sections); }};
 }
 
 }  // namespace stepcast

@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "sim/base/answer/answer.h"
 #include "sim/base/messages/note.h"
 #include "sim/scenario/scenario.h"
 
@@ -33,13 +34,15 @@ struct WorkComparison {
   /// Warnings about differences which suggest that the two steps do not come from the same training
   /// run.
   std::vector<Note> warnings;
+  /// The names and the notes of the two scenarios.
+  std::vector<Figures> scenarios;
 };
 
 /// Compares the memory, FLOPs, kernels and communication of the steps of two scenarios. Throws the
 /// errors of build_programs().
 WorkComparison compare_work(const Scenario& a, const Scenario& b);
 
-std::string work_comparison_table(const WorkComparison& comparison);
-std::string work_comparison_json(const WorkComparison& comparison);
+/// `comparison` must outlive the answer.
+Answer work_comparison_answer(const WorkComparison& comparison);
 
 }  // namespace stepcast

@@ -6,6 +6,7 @@
 
 #include <cmath>
 
+#include "sim/apps/fit/calibration/collective_answers.h"
 #include "sim/apps/fit/calibration/collective_fit.h"
 #include "sim/apps/fit/calibration/collective_one_sweep.h"
 #include "sim/apps/fit/calibration/collective_parameters.h"
@@ -100,7 +101,8 @@ TEST(Calibrate, CorrectsTimingsOfOneProcessPerNodeAboveItsLaunchFloor) {
   add_run(run, cluster(2), set);
   const Calibration calibration = calibrate(all(set), shipped(), "lab-network");
   EXPECT_NEAR(calibration.samples[10].corrected_s / set.samples[10].measured_s(), 1.0, 0.01);
-  EXPECT_NE(to_table(calibration).find("misses 1 timing by more than 5 %: a correction is at most"),
+  EXPECT_NE(to_text(calibration_answer(calibration).document(Detail::kUsual))
+                .find("misses 1 timing by more than 5 %: a correction is at most"),
             std::string::npos);
 }
 
@@ -186,7 +188,7 @@ TEST(OneSweep, EverySystemHasItsGroupsInJsonToo) {
       {"a", CollectiveKind::kAllReduce, 16, 2, 1 << 20, true, 0.2, 0.1, 0.1},
       {"b", CollectiveKind::kAllGather, 8, 1, 1 << 20, true, -0.4, 0.3, 0.1},
       {"b", CollectiveKind::kAllReduce, 32, 4, 1 << 20, false, 0.6, 0.3, 0.3}};
-  const JsonDocument document = parse_json(to_json(errors), "out");
+  const JsonDocument document = parse_json(to_json(one_sweep_answer(errors)), "out");
   const auto systems = document.root().member("systems")->elements();
   ASSERT_EQ(systems.size(), 2u);
   EXPECT_EQ(systems[1].member("system")->as_string(), "b");
@@ -196,7 +198,9 @@ TEST(OneSweep, EverySystemHasItsGroupsInJsonToo) {
   ASSERT_EQ(groups.size(), 2u);
   EXPECT_EQ(groups[0].member("shipped_median_abs")->as_number(), 0.4);
   EXPECT_EQ(groups[1].member("shipped_median_abs")->as_number(), 0.6);
-  EXPECT_NE(to_table(errors).find("b: all_gather on 8 ranks, 1 node\n"), std::string::npos);
+  EXPECT_NE(to_text(one_sweep_answer(errors).document(Detail::kUsual))
+                .find("b: all_gather on 8 ranks, 1 node\n"),
+            std::string::npos);
 }
 
 TEST(OneSweep, CanStartFromAFitThatHasNotSeenTheSystem) {

@@ -214,8 +214,8 @@ TEST(LiveTraining, MethodsTrainOnTheSameDataAndArePredictedForTheCluster) {
                 both[1].member("measured_losses")->elements().at(step).as_number().value_or(1),
                 1e-5);
   // The predicted times differ, because the cluster's own plan also shards and all-gathers weights.
-  EXPECT_NE(both[0].member("predicted_step_time_s")->as_number(),
-            both[1].member("predicted_step_time_s")->as_number());
+  EXPECT_NE(both[0].member("expected_step_time_s")->as_number(),
+            both[1].member("expected_step_time_s")->as_number());
   EXPECT_TRUE(std::filesystem::exists(folder.path("csv")));
   EXPECT_TRUE(std::filesystem::exists(folder.path("svg")));
   EXPECT_TRUE(std::filesystem::exists(folder.path("html")));

@@ -198,7 +198,8 @@ TEST(Pages, TwoTracesAreLaidBesideEachOther) {
                                    .classes = {{"gemm", Seconds(3), Seconds(1)}},
                                    .exposed = {{"the CPU", Seconds(1), Seconds(1)}},
                                    .worst = {}};
-  const pugi::xml_document page = parsed(compare_page("a & b.json", "b.json", comparison));
+  const Answer answer = traces_answer("a & b.json", "b.json", comparison);
+  const pugi::xml_document page = parsed(answer.page(document_of(answer, Detail::kPage)));
   const auto bars = page.select_nodes("//svg/rect");
   ASSERT_EQ(bars.size(), 4U);  // kernels of both, waiting of both
   const auto width = [&](std::size_t bar) {

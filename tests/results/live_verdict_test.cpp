@@ -1,6 +1,6 @@
-#include "tools/cli/results/live_verdict.h"
-
 #include <gtest/gtest.h>
+
+#include "tools/cli/results/live_report.h"
 
 namespace stepcast {
 namespace {

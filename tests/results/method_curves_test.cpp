@@ -14,12 +14,7 @@ namespace {
 MethodCurves two_methods() {
   MethodCurves curves{
       .name = "two", .measured_on = "four ranks", .predicted_for = "a cluster", .methods = {}};
-  MethodCurve quick{.name = "quick",
-                    .losses = {},
-                    .sent = {},
-                    .step = Seconds(2),
-                    .step_low = Seconds(1),
-                    .step_high = Seconds(3)};
+  MethodCurve quick{.name = "quick", .losses = {}, .sent = {}, .step = Seconds(2)};
   MethodCurve slow = quick;
   slow.name = "slow, \"but\" short";
   slow.step = Seconds(1);
@@ -40,7 +35,7 @@ TEST(MethodCurves, AreComparedAtALossThatAllComeTo) {
   EXPECT_EQ(steps_to(curves.methods[0], 16), 5);
   EXPECT_EQ(steps_to(curves.methods[1], 16), 9);
   EXPECT_EQ(steps_to(curves.methods[1], 1), 0);
-  const JsonDocument document = parse_json(methods_json(curves), "curves");
+  const JsonDocument document = parse_json(to_json(methods_answer(curves)), "curves");
   const std::vector<JsonValue> methods = document.root().member("methods")->elements();
   ASSERT_EQ(methods.size(), 2u);
   EXPECT_EQ(methods[0].member("predicted_time_to_common_loss_s")->as_number(), 10);
@@ -49,17 +44,28 @@ TEST(MethodCurves, AreComparedAtALossThatAllComeTo) {
 
 TEST(MethodCurves, TableAndFileSayWhatIsMeasuredAndWhatIsSimulated) {
   const MethodCurves curves = two_methods();
-  const std::string table = methods_table(curves);
+  const std::string table = to_text(document_of(methods_answer(curves), Detail::kUsual));
   EXPECT_NE(table.find("measured:  four ranks\nsimulated: a cluster\n"), std::string::npos)
       << table;
-  const std::string csv = methods_csv(curves);
-  EXPECT_EQ(
-      csv.substr(0, csv.find('\n', 80)),
-      "method,step,measured_loss,measured_bytes_sent_per_rank,predicted_s\n\"quick\",1,20,100,2");
-  EXPECT_NE(csv.find("\n\"slow, \"\"but\"\" short\",10,16,100,10\n"), std::string::npos) << csv;
+  const std::string csv = to_csv(methods_answer(curves));
+  EXPECT_EQ(csv.substr(0, csv.find('\n', 80)),
+            "method,step,measured_loss,measured_bytes_sent_per_rank,predicted_s,warnings\n"
+            "quick,1,20,100,2,");
+  EXPECT_NE(csv.find("\n\"slow, \"\"but\"\" short\",10,16,100,10,\n"), std::string::npos) << csv;
   const std::string svg = methods_svg(curves);
   EXPECT_NE(svg.find("seconds, simulated for a cluster"), std::string::npos);
   EXPECT_NE(svg.find("steps, measured"), std::string::npos);
+}
+
+TEST(MethodCurves, AWarningStaysWithItsMethod) {
+  MethodCurves curves = two_methods();
+  curves.methods[0].prediction = noted({warning_note("stack_beyond_fit", "not fitted")});
+  const Answer answer = methods_answer(curves);
+  EXPECT_NE(to_text(document_of(answer, Detail::kUsual)).find("quick: not fitted"),
+            std::string::npos);
+  const std::string csv = to_csv(answer);
+  EXPECT_NE(csv.find("\nquick,1,20,100,2,not fitted\n"), std::string::npos) << csv;
+  EXPECT_TRUE(csv.ends_with(",10,16,100,10,\n")) << csv;
 }
 
 TEST(MethodCurves, LossesAreSmoothedOverATwentieth) {

@@ -129,6 +129,12 @@ class EveryAnswer(unittest.TestCase):
             candidates = [cells(inner) for inner in objects(answer.json)]
             lines = list(csv.DictReader(io.StringIO(answer.csv)))
             self.assertTrue(lines, question)
+            if question.startswith("methods"):  # Its CSV has a line for each step.
+                [method] = answer.json["methods"]
+                steps = zip(method["measured_losses"], method["measured_sent_bytes_per_rank"])
+                candidates = [{"step": step, "measured_loss": loss, "measured_bytes_sent_per_rank": sent,
+                               "predicted_s": step * method["expected_step_time_s"]}
+                              for step, (loss, sent) in enumerate(steps, 1)]
             for line in lines:
                 figures = {key: float(cell) for key, cell in line.items() if re.fullmatch(r"-?\d[\d.e+-]*", cell)}
                 with self.subTest(question):

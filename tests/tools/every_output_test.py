@@ -64,12 +64,15 @@ FILE_OUTPUTS = {
     "jobs jobs.json": "--trace", "replay step --topology cluster.json": "--report",
     "diagnose kineto.json --scenario job.json": "--report --write-points --write-profile --write-stack",
     "fit": "--template", FIT + "gemm_efficiency": "--output", "validate timed.json": "--report",
-    "calibrate-network nccl.log --topology cluster.json --op all_reduce --gpus 16 --nodes 2": "--output",
-    "compare trace.json trace.json": "--timeline --report",
+    "calibrate-network nccl.log --topology cluster.json --op all_reduce --gpus 16 --nodes 2":
+        "--output --report --csv",
+    "collective cluster.json --max 1K": "--report --csv", "check job.json": "--report --csv",
+    "compare trace.json trace.json": "--timeline --report --csv",
     "tune job.json --set num_gpus=16 training.global_batch_size=16 --vary nic_bandwidth=1Gb/s,2Gb/s": "--report",
     "profile --transfer-from h200 --to B200-SXM-180GB": "--output",
+    "profile --for live.json --rounds 2 --output /dev/null": "--report --csv",
     "collective --live --ranks 2 --min 1K --max 1K --rounds 2": "--write-profile",
-    "live live.json --steps 1 --text data.jsonl": "--trace --report --loss-csv --save",
+    "live live.json --steps 1 --text data.jsonl": "--trace --report --csv --loss-csv --save",
     "methods methods.json --steps 2": "--csv --svg --report"}
 # Each of these commands writes the listed file, whose name the user has not typed, or a new name if there is none.
 DERIVED_OUTPUTS = {
@@ -83,7 +86,7 @@ SLOW_DERIVED_OUTPUTS = {"capture train.py --topology cluster.json --output": "ou
 # These outputs keep the work so far on purpose, and belong to no set.
 SAVED_DURING_WORK = ("--store", "--loss-csv", "--save")
 # These commands measure times, and their shared memory is subject to a file size limit.
-RUNS_RANKS = re.compile(r"live |methods |.* --live ")
+RUNS_RANKS = re.compile(r"live |methods |profile --for |.* --live ")
 
 
 class FolderCase(unittest.TestCase):

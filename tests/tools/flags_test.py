@@ -195,7 +195,8 @@ class FlagPairs(unittest.TestCase):
 
     def test_concurrent_groups_have_the_note_of_the_profile(self) -> None:
         command = "collective mi300x --max 8"
-        note = json.loads(self.printed(f"{command} --json"))["network_note"]
+        notes = json.loads(self.printed(f"{command} --json"))["coded_notes"]
+        [note] = [one["text"] for one in notes if one["code"] == "network_profile"]
         for output in "", "--json":
             self.assertIn(note, self.printed(f"{command} --concurrent 'DIV 4' {output}"))
 

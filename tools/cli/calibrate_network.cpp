@@ -2,9 +2,7 @@
 #include <filesystem>
 #include <memory>
 
-#include "sim/apps/fit/calibration/collective_calibration.h"
-#include "sim/apps/fit/calibration/collective_fit.h"
-#include "sim/apps/fit/calibration/collective_one_sweep.h"
+#include "sim/apps/fit/calibration/collective_answers.h"
 #include "sim/apps/interop/timings/log_text.h"
 #include "sim/apps/judge/runs/nccl_logs.h"
 #include "sim/base/file_io.h"
@@ -15,13 +13,14 @@
 #include "sim/scenario/resolve.h"
 #include "tools/cli/collective_setup.h"
 #include "tools/cli/commands.h"
+#include "tools/cli/common/answer.h"
 #include "tools/cli/common/modes.h"
 #include "tools/cli/common/scenario_arguments.h"
 
 namespace stepcast::cli {
 namespace {
 
-struct CalibrateArguments {
+struct CalibrateArguments : FormatArguments {
   std::vector<std::string> inputs;
   std::string topology, network_profile;
   std::string output;
@@ -29,7 +28,6 @@ struct CalibrateArguments {
   std::int64_t gpus = 0, nodes = 0;  // 0: as the log says
   std::string leave_out = "none";
   bool one_sweep = false;
-  bool json = false;
 };
 
 bool is_table(const std::string& file) { return has_extension(file, ".csv"); }
@@ -70,11 +68,11 @@ int fit_systems(const CalibrateArguments& arguments) {
   if (arguments.one_sweep) {
     const SharedFit start = leave_out ? fit_shared_profiles(set, true) : SharedFit{};
     const std::vector<OneSweepError> errors = calibrate_on_one_sweep(set, start, find_library());
-    print(arguments.json ? to_json(errors) : to_table(errors));
+    print_answer(one_sweep_answer(errors), arguments, {.is_whole = true});
     return 0;
   }
   const SharedFit fit = fit_shared_profiles(set, leave_out);
-  print(arguments.json ? to_json(fit) : to_table(fit));
+  print_answer(shared_fit_answer(fit), arguments, {.is_whole = true});
   if (!arguments.output.empty()) write_profiles(arguments, fit);
   return 0;
 }
@@ -135,8 +133,8 @@ int calibrate_machine(const CalibrateArguments& arguments) {
   const std::string name =
       arguments.output.empty() ? topology.name + "-network" : name_for_contents(arguments.output);
   const Calibration calibration = calibrate_to_all(set, base, name);
-  print(arguments.json ? to_json(calibration) : to_table(calibration));
   for (const Note& warning : calibration.warnings) notes.add(warning);
+  print_answer(calibration_answer(calibration), arguments, {.is_whole = true});
   if (arguments.output.empty()) return 0;
   std::string source = "stepcast calibrate-network on topology " + topology.name +
                        kBeforeInitialProfile + base.name + kAfterInitialProfile;
@@ -189,7 +187,7 @@ void add_calibrate_network(Options& options, std::function<int()>& run) {
       .writes_file()
       .checked_by_command()
       .excludes(one_sweep);
-  options.add("--json", arguments->json, "print JSON instead of the table");
+  arguments->declare_format(options);
   run = [arguments, &options] {
     if (std::ranges::all_of(arguments->inputs, is_table))
       warn_of_flags("--op --gpus --nodes", "a table of timings", options);

@@ -1,3 +1,5 @@
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <filesystem>
 #include <memory>
@@ -9,7 +11,6 @@
 #include "sim/apps/choose/offers/offer_files.h"
 #include "sim/apps/choose/offers/offer_networks.h"
 #include "sim/base/input/input_file.h"
-#include "sim/base/json_writer.h"
 #include "sim/base/messages/message_json.h"
 #include "sim/base/text_encoding.h"
 #include "sim/model/vision_tower.h"
@@ -25,6 +26,7 @@
 #include "sim/topology/parts/parts_list.h"
 #include "sim/topology/parts/price_check.h"
 #include "tools/cli/commands.h"
+#include "tools/cli/common/answer.h"
 #include "tools/cli/common/memory_fit.h"
 #include "tools/cli/common/modes.h"
 #include "tools/cli/common/progress.h"
@@ -296,55 +298,53 @@ Checked check(const std::string& file, const Library& library, const ScenarioArg
   return checked;
 }
 
-std::string to_text(const Checked& checked) {
-  if (checked.mistakes) return "";
-  const std::int64_t parameters = checked.sound.parameters;
-  std::string text = checked.file + ": a valid " + std::string(checked.kind) +
-                     (parameters > 0 ? ", " + parameters_text(parameters) : "") + "\n";
-  for (const Problem& doubt : checked.sound.doubts) text += "warning: " + doubt.text() + "\n";
-  return text;
+std::vector<Note> checked_warnings(const Checked& checked) {
+  return list_of(checked.sound.doubts, [](const Problem& problem) {
+    Note note = warning_note(problem);
+    if (field_value(note.fields, "file").empty()) note.fields.push_back({"file", problem.file});
+    return note;
+  });
 }
 
-void write(JsonWriter& json, std::string_view key, const std::vector<Problem>& problems) {
-  json.key(key);
-  json.begin_array();
-  for (const Problem& problem : problems) {
-    json.begin_object(JsonWriter::Layout::kOneLine);
-    json.member("file", problem.file);
-    json.member("line", problem.line);
-    json.member("column", problem.column);
-    json.member("path", problem.path);
-    json.member("message", problem.message);
-    write_problem_values(json, problem);
-    json.end_object();
-  }
-  json.end_array();
+Figures checked_figures(const Checked& checked) {
+  const auto of_problem = [](const Problem& problem) {
+    return Figures{problem_figures(problem), {"message", problem.message}};
+  };
+  return {{"file", checked.file},
+          {"kind", checked.kind.empty() ? Datum(nullptr) : checked.kind},
+          {"sound", !checked.mistakes},
+          {"parameters", when(checked.sound.parameters > 0, checked.sound.parameters)},
+          {"problems", checked.mistakes ? list_of(checked.mistakes->problems(), of_problem)
+                                        : std::vector<Figures>()},
+          row_name(checked.file),
+          noted(checked_warnings(checked))};
 }
 
-std::string to_json(const std::vector<Checked>& files) {
-  JsonWriter json;
-  json.begin_object();
-  json.key("files");
-  json.begin_array();
+Document checked_document(const std::vector<Checked>& files, Detail detail) {
+  Document document(detail);
+  document.page_title("Checked files");
   for (const Checked& checked : files) {
-    json.begin_object();
-    json.member("file", checked.file);
-    json.key("kind");
-    checked.kind.empty() ? json.null() : json.value(checked.kind);
-    json.member("sound", !checked.mistakes.has_value());
-    if (checked.sound.parameters > 0) json.member("parameters", checked.sound.parameters);
-    write(json, "problems",
-          checked.mistakes ? checked.mistakes->problems() : std::vector<Problem>());
-    write(json, "doubts", checked.sound.doubts);
-    json.end_object();
+    if (checked.mistakes) {
+      // A terminal gets the errors on standard error.
+      if (document.shows(Detail::kPage))
+        document.verbatim(fmt::format("{}\n", checked.mistakes->what()));
+      continue;
+    }
+    const std::int64_t parameters = checked.sound.parameters;
+    std::string text = fmt::format("{}: a valid {}{}\n", checked.file, checked.kind,
+                                   parameters > 0 ? ", " + parameters_text(parameters) : "");
+    for (const Note& warning : checked_warnings(checked)) {
+      text += fmt::format("warning: {}\n", warning.text);
+      document.explains(warning.code);
+    }
+    document.verbatim(std::move(text));
   }
-  json.end_array();
-  json.end_object();
-  return json.text();
+  return document;
 }
 
 /// The exit code is that of the first file with a mistake.
-int check_command(std::vector<std::string> files, const ScenarioArguments& job, bool as_json) {
+int check_command(std::vector<std::string> files, const ScenarioArguments& job,
+                  const FormatArguments& formats) {
   if (files.empty() && !job.has_flags())
     throw Error(ErrorKind::kUsage, "a file to check is required, or --model and --topology");
   if (files.empty()) files.emplace_back();
@@ -354,15 +354,19 @@ int check_command(std::vector<std::string> files, const ScenarioArguments& job, 
   std::optional<ErrorKind> first_kind;
   for (const std::string& file : files) {
     checked.push_back(check(file, library, job));
-    if (!as_json) print(to_text(checked.back()));
     if (!checked.back().mistakes) continue;
     const Error& error = *checked.back().mistakes;
     if (!first_kind) first_kind = error.kind();
     problems.insert(problems.end(), error.problems().begin(), error.problems().end());
   }
-  if (as_json) print(to_json(checked));
+  print_answer({.schema = "stepcast.check/2",
+                .figures = {{"files", list_of(checked, checked_figures)}},
+                .rows = "files",
+                .document = [&](Detail detail) { return checked_document(checked, detail); }},
+               formats, {.is_whole = true});
   if (!first_kind) return 0;
-  if (as_json) return static_cast<int>(*first_kind);
+  if (formats.json) return static_cast<int>(*first_kind);
+  if (!formats.page.empty() || !formats.csv.empty()) publish_outputs();
   throw Error(*first_kind, problems);
 }
 
@@ -370,16 +374,16 @@ int check_command(std::vector<std::string> files, const ScenarioArguments& job, 
 
 void add_check(Options& options, std::function<int()>& run) {
   const auto files = std::make_shared<std::vector<std::string>>();
-  const auto json = std::make_shared<bool>(false);
+  const auto formats = std::make_shared<FormatArguments>();
   options.add("files", *files, "scenarios, models, topologies, devices, stacks, profiles, offers");
-  options.add("--json", *json, "print the files and their problems as JSON");
+  formats->declare_format(options);
   const auto job = std::make_shared<ScenarioArguments>();
   job->declare_job(options);
   job->declare_plan(options);
   options.introduce("", "--json --set");
-  run = [files, job, json, &options] {
+  run = [files, job, formats, &options] {
     warn_of_flags(kWholeRunFlags, "a check, except that its value is checked", options);
-    return check_command(*files, *job, *json);
+    return check_command(*files, *job, *formats);
   };
 }
 

@@ -1,14 +1,16 @@
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
 #include <algorithm>
 #include <memory>
 #include <vector>
 
-#include "sim/base/json_list.h"
-#include "sim/base/json_writer.h"
+#include "sim/base/answer/plain_answer.h"
 #include "sim/base/plain_text.h"
-#include "sim/base/printed.h"
 #include "sim/predict/result/network_notes.h"
 #include "tools/cli/collective_sweep.h"
 #include "tools/cli/commands.h"
+#include "tools/cli/common/answer.h"
 #include "tools/cli/common/cluster_arguments.h"
 #include "tools/cli/common/modes.h"
 #include "tools/cli/common/simulation_arguments.h"
@@ -18,87 +20,61 @@
 namespace stepcast::cli {
 namespace {
 
-struct SweepArguments {
+struct SweepArguments : FormatArguments {
   CollectiveArguments simulated;
   std::string min = "8", max;
   std::int64_t factor = 2;
   ClusterArguments cluster;
   LiveSweep live;
-  bool json = false;
 };
 
-/// Every channel is a thread block, so it takes an SM.
-void write_channels(JsonWriter& json, int channels) {
-  for (const char* key : {"channels", "sms"}) {
-    json.key(key);
-    channels > 0 ? json.value(channels) : json.null();
-  }
+Figures swept_size_figures(const SweptSize& result) {
+  const FlowPlan& plan = result.plan;
+  return {{"size_bytes", result.size},
+          {"time_us", plan.uncontended.value() * 1e6},
+          {"time_low_us", result.low.value() * 1e6},
+          {"time_high_us", result.high.value() * 1e6},
+          {"algbw_gb_s", result.algbw_gb_s},
+          {"busbw_gb_s", result.busbw_gb_s},
+          {"algorithm", name_of(plan.algorithm)},
+          {"protocol", name_of(plan.protocol)},
+          {"channels", plan.channels > 0 ? Datum(plan.channels) : nullptr},
+          {"grade", name_of(plan.grade)}};
 }
 
-std::string to_json(const CollectiveSetup& setup, const Sweep& sweep) {
-  JsonWriter json;
-  json.begin_object();
-  write_sweep_setup(json, setup);
-  json.member("route_draws", sweep.route_draws);
-  json.key("results");
-  json.begin_array();
-  for (const SweptSize& result : sweep.sizes) {
-    json.begin_object(JsonWriter::Layout::kOneLine);
-    json.member("size_bytes", result.size);
-    json.member("time_us", result.plan.uncontended.value() * 1e6);
-    json.member("time_low_us", result.low.value() * 1e6);
-    json.member("time_high_us", result.high.value() * 1e6);
-    json.member("algbw_gb_s", result.algbw_gb_s);
-    json.member("busbw_gb_s", result.busbw_gb_s);
-    json.member("algorithm", name_of(result.plan.algorithm));
-    json.member("protocol", name_of(result.plan.protocol));
-    write_channels(json, result.plan.channels);
-    json.member("grade", name_of(result.plan.grade));
-    json.end_object();
-  }
-  json.end_array();
-  write_swept_links(json, sweep.hot_links);
-  json.end_object();
-  return json.text();
-}
-
-/// What to know of the table, as comments below it.
+/// Returns the comments below the table.
 std::string remarks(const CollectiveSetup& setup, const Sweep& sweep) {
   std::string text;
   if (sweep.has_collisions)
-    text +=
-        std::string("# routes are hashed (ECMP): means over all seeds\n# ") + kLosslessNote + "\n";
+    text += fmt::format("# routes are hashed (ECMP): means over all seeds\n# {}\n", kLosslessNote);
   if (sweep.route_draws > 1)
-    text +=
-        "# routes are hashed (ECMP): medians of " + std::to_string(sweep.route_draws) + " seeds\n";
-  if (!setup.network.note.empty()) text += "# " + setup.network.note + "\n";
+    text += fmt::format("# routes are hashed (ECMP): medians of {} seeds\n", sweep.route_draws);
+  if (!setup.network.note.empty()) text += fmt::format("# {}\n", setup.network.note);
   const SweptSize& last = sweep.sizes.back();
   if (last.plan.uncontended <= Seconds(0)) return text;
-  text += printed("# last size, 90 %% interval: %.2f to %.2f us\n", last.low.value() * 1e6,
-                  last.high.value() * 1e6);
+  text += fmt::format("# last size, 90 % interval: {:.2f} to {:.2f} us\n", last.low.value() * 1e6,
+                      last.high.value() * 1e6);
   for (const SweptLink& link : sweep.hot_links)
-    text += printed("# utilization: %5.1f %%  ", 100 * link.busy) + link.name +
-            (link.alike > 1 ? ", one of " + std::to_string(link.alike) : "") + "\n";
+    text += fmt::format("# utilization: {:5.1f} %  {}{}\n", 100 * link.busy, link.name,
+                        link.alike > 1 ? fmt::format(", one of {}", link.alike) : "");
   return text;
 }
 
-std::string channels_text(const FlowPlan& plan) {
-  return plan.channels > 0 ? std::to_string(plan.channels) : "-";
-}
-
-std::string to_table(const CollectiveSetup& setup, const Sweep& sweep) {
-  std::string text = sweep_heading(setup);
-  text += printed("#%15s %10s %10s %8s %12s %10s %10s\n", "size", "algorithm", "protocol",
-                  "channels", "time", "algbw", "busbw");
-  text += printed("#%15s %10s %10s %8s %12s %10s %10s\n", "(B)", "", "", "(SMs)", "(us)", "(GB/s)",
-                  "(GB/s)");
-  for (const SweptSize& result : sweep.sizes) {
-    text += printed("%16lld %10s %10s %8s %12.2f %10.2f %10.2f\n",
-                    static_cast<long long>(result.size), name_of(result.plan.algorithm).data(),
-                    name_of(result.plan.protocol).data(), channels_text(result.plan).c_str(),
-                    result.plan.uncontended.value() * 1e6, result.algbw_gb_s, result.busbw_gb_s);
-  }
-  return text + remarks(setup, sweep);
+Answer swept_sizes_answer(const CollectiveSetup& setup, const Sweep& sweep) {
+  const std::vector<Figures> rows = list_of(sweep.sizes, swept_size_figures);
+  // Every channel is a thread block, so it takes an SM.
+  const std::string table = nccl_table(rows, {{"size_bytes", "size", "(B)", 16},
+                                              {"algorithm", "algorithm", "", 10},
+                                              {"protocol", "protocol", "", 10},
+                                              {"channels", "channels", "(SMs)", 8},
+                                              {"time_us", "time", "(us)", 12, 2},
+                                              {"algbw_gb_s", "algbw", "(GB/s)", 10, 2},
+                                              {"busbw_gb_s", "busbw", "(GB/s)", 10, 2}});
+  return collective_answer({sweep_setup_figures(setup, sweep.has_collisions),
+                            {"route_draws", sweep.route_draws},
+                            {"results", rows},
+                            {"hot_links", list_of(sweep.hot_links, swept_link_figures)}},
+                           sweep_heading(setup), table + remarks(setup, sweep));
 }
 
 int run_collective(SweepArguments& arguments, const Options& options) {
@@ -108,7 +84,7 @@ int run_collective(SweepArguments& arguments, const Options& options) {
   if (!arguments.live.profile.empty())
     warn_of_flags("--op --iterations",
                   "--write-profile, which times single calls of each collective", options);
-  if (live) return run_live_sweep(arguments.live, arguments.simulated.op, sizes, arguments.json);
+  if (live) return run_live_sweep(arguments.live, arguments.simulated.op, sizes, arguments);
   if (arguments.simulated.topology.empty())
     throw Error(ErrorKind::kUsage,
                 "stepcast: topology is required, or --live (see stepcast collective --help)");
@@ -125,12 +101,9 @@ int run_collective(SweepArguments& arguments, const Options& options) {
   const CollectiveSetup setup = set_up_collective(simulated, sizes);
   if (setup.op == CollectiveKind::kSendRecv)
     warn_of_flags("--algorithm --protocol", "sendrecv", options);
-  if (!simulated.concurrent.empty()) {
-    print(concurrent_collectives(setup, simulated.concurrent, arguments.json));
-    return 0;
-  }
-  const Sweep sweep = run_sweep(setup);
-  print(arguments.json ? to_json(setup, sweep) : to_table(setup, sweep));
+  print_answer(simulated.concurrent.empty() ? swept_sizes_answer(setup, run_sweep(setup))
+                                            : concurrent_answer(setup, simulated.concurrent),
+               arguments, {.is_whole = true});
   return 0;
 }
 
@@ -161,34 +134,58 @@ Option& add_live_options(Options& options, LiveSweep& sweep) {
 
 }  // namespace
 
-void write_sweep_setup(JsonWriter& json, const CollectiveSetup& setup) {
-  json.member("topology", setup.topology.name);
-  json.member("network_profile", setup.network.name);
-  json.member("op", name_of(setup.op));
-  json.member("gpus", setup.gpus);
-  json.member("gpus_per_node", std::min(setup.gpus, setup.per_node));
-  if (!setup.network.note.empty()) json.member("network_note", setup.network.note);
+std::string nccl_table(const std::vector<Figures>& rows, const std::vector<NcclColumn>& columns) {
+  std::string titles, units;
+  for (const NcclColumn& column : columns) {
+    titles += fmt::format(" {:>{}}", column.title, column.width);
+    if (column.unit != nullptr) units += fmt::format(" {:>{}}", column.unit, column.width);
+  }
+  std::string text = fmt::format("#{}\n#{}\n", titles.substr(2), units.substr(2));
+  for (const Figures& row : rows) {
+    const auto cell = [&](const NcclColumn& column) {
+      const Datum value = row.at(column.key);
+      const std::string shown = column.decimals < 0
+                                    ? value.text()
+                                    : fmt::format("{:.{}f}", *value.number(), column.decimals);
+      return fmt::format("{:>{}}", shown.empty() ? "-" : shown, column.width);
+    };
+    text += fmt::format("{}\n", fmt::join(list_of(columns, cell), " "));
+  }
+  return text;
 }
 
-void write_swept_links(JsonWriter& json, const std::vector<SweptLink>& links) {
-  json.key("hot_links");
-  json.begin_array();
-  for (const SweptLink& link : links) {
-    json.begin_object(JsonWriter::Layout::kOneLine);
-    json.member("place", link.place);
-    json.member("link", link.name);
-    json.member("alike", link.alike);
-    json.member("busy", link.busy);
-    if (!link.first_gpus.empty()) write_list(json, "groups_by_first_gpu", link.first_gpus);
-    json.end_object();
-  }
-  json.end_array();
+Answer collective_answer(Figures figures, const std::string& heading, const std::string& body) {
+  auto document = verbatim_document(heading, fmt::format("# {}\n{}", heading, body), figures.notes);
+  return {.schema = "stepcast.collective/2",
+          .figures = std::move(figures),
+          .rows = "results",
+          .document = std::move(document)};
+}
+
+Figures sweep_setup_figures(const CollectiveSetup& setup, bool has_collisions) {
+  Figures figures = {{"topology", setup.topology.name},
+                     {"network_profile", setup.network.name},
+                     {"op", name_of(setup.op)},
+                     {"gpus", setup.gpus},
+                     {"gpus_per_node", std::min(setup.gpus, setup.per_node)}};
+  if (!setup.network.note.empty())
+    figures.notes.push_back(network_profile_note(setup.network, setup.gpus > setup.per_node));
+  if (has_collisions) figures.notes.push_back(assumption_note(kLosslessCode, kLosslessNote));
+  return figures;
+}
+
+Figures swept_link_figures(const SweptLink& link) {
+  return {{"place", link.place},
+          {"link", link.name},
+          {"alike", link.alike},
+          {"busy", link.busy},
+          {"groups_by_first_gpu", when(!link.first_gpus.empty(), link.first_gpus)}};
 }
 
 std::string sweep_heading(const CollectiveSetup& setup, const std::string& groups) {
-  return "# " + std::string(name_of(setup.op)) + groups + ", " + counted(setup.gpus, "GPU") +
-         " of " + setup.topology.name + ", network profile " + setup.network.name + " (" +
-         std::string(name_of(setup.network.grade)) + ")\n";
+  return fmt::format("{}{}, {} of {}, network profile {} ({})", name_of(setup.op), groups,
+                     counted(setup.gpus, "GPU"), setup.topology.name, setup.network.name,
+                     name_of(setup.network.grade));
 }
 
 void add_collective(Options& options, std::function<int()>& run) {
@@ -241,7 +238,7 @@ void add_collective(Options& options, std::function<int()>& run) {
            "... form a group), \"DIV 8\" (ranks 0 to 7 form a group), \"AND 0x7\", \"OR 0x7\"")
       .excludes(live);
   declare_fidelity(options, simulated.fidelity).excludes(live);
-  options.add("--json", arguments->json, "print JSON instead of the table");
+  arguments->declare_format(options);
   arguments->cluster.declare(options);
   for (Option& option : options.all())
     if (option.sets_scenario) option.excludes(live);

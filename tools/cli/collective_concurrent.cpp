@@ -1,11 +1,13 @@
 // `stepcast collective --concurrent`: what groups get together, beside what each gets alone.
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
 #include <algorithm>
 #include <cmath>
 #include <deque>
+#include <span>
 
-#include "sim/base/json_writer.h"
 #include "sim/base/plain_text.h"
-#include "sim/base/printed.h"
 #include "sim/network/bench/concurrent_bench.h"
 #include "sim/network/busy_links.h"
 #include "sim/predict/result/network_notes.h"
@@ -71,7 +73,7 @@ struct Together {
 };
 
 struct ConcurrentResults {
-  std::vector<AlikeGroups> rows;
+  std::vector<Figures> rows;
   std::vector<SweptLink> hot_links;  ///< at the largest size
   bool has_collisions = false;       ///< whether the times include the mean ECMP collisions
 };
@@ -96,106 +98,61 @@ std::vector<SweptLink> hot_links(const CollectiveSetup& setup, const Together& r
   return links;
 }
 
-/// "GPUs 0, 1, 2 and 5 more"
-std::string groups_text(const std::vector<std::int64_t>& first_gpus) {
-  constexpr std::size_t kNamed = 4;
-  std::string text = "groups that begin at GPU ";
-  for (std::size_t i = 0; i < std::min(kNamed, first_gpus.size()); ++i)
-    text += (i == 0 ? "" : ", ") + std::to_string(first_gpus[i]);
-  if (first_gpus.size() > kNamed)
-    text += " and " + std::to_string(first_gpus.size() - kNamed) + " more";
-  return text;
+/// Returns, for example, "groups that begin at GPU 0, 1, 2, 3 and 5 more".
+std::string groups_text(std::span<const std::int64_t> first_gpus) {
+  const std::size_t count = first_gpus.size(), named = std::min<std::size_t>(count, 4);
+  return fmt::format("groups that begin at GPU {}{}", fmt::join(first_gpus.first(named), ", "),
+                     named < count ? fmt::format(" and {} more", count - named) : "");
 }
 
-/// A row as it is printed.
-struct BenchFigures {
-  std::int64_t ranks = 0, first_gpu = 0;
-  double alone_us = 0, time_us = 0, slowdown = 1;
-  double alone_busbw = 0, algbw = 0, busbw = 0;  ///< GB/s
-};
-
-BenchFigures figures_of(const CollectiveSetup& setup, const ConcurrentBench& bench,
-                        const AlikeGroups& row) {
+Figures alike_group_figures(const CollectiveSetup& setup, const ConcurrentBench& bench,
+                            const AlikeGroups& row) {
   const auto& group = bench.groups()[row.first];
   const double factor = busbw_factor(setup.op, static_cast<int>(group.size()));
   const Seconds alone = row.outcome.alone.uncontended, together = row.outcome.together;
-  return {.ranks = static_cast<std::int64_t>(group.size()),
-          .first_gpu = group.front(),
-          .alone_us = alone.value() * 1e6,
-          .time_us = together.value() * 1e6,
-          .slowdown = alone.value() > 0 ? together / alone : 1.0,
-          .alone_busbw = algorithm_bandwidth(row.size, alone) * factor,
-          .algbw = algorithm_bandwidth(row.size, together),
-          .busbw = algorithm_bandwidth(row.size, together) * factor};
+  return {{"size_bytes", row.size},
+          {"groups", row.count},
+          {"ranks", group.size()},
+          {"first_gpu", group.front()},
+          {"alone_us", alone.value() * 1e6},
+          {"time_us", together.value() * 1e6},
+          {"slowdown", alone.value() > 0 ? together / alone : 1.0},
+          {"alone_busbw_gb_s", algorithm_bandwidth(row.size, alone) * factor},
+          {"algbw_gb_s", algorithm_bandwidth(row.size, together)},
+          {"busbw_gb_s", algorithm_bandwidth(row.size, together) * factor},
+          {"algorithm", name_of(row.outcome.alone.algorithm)},
+          {"protocol", name_of(row.outcome.alone.protocol)},
+          {"grade", name_of(setup.network.grade)}};
 }
 
-std::string to_json(const CollectiveSetup& setup, const std::string& split,
-                    const ConcurrentBench& bench, const ConcurrentResults& table) {
-  JsonWriter json;
-  json.begin_object();
-  write_sweep_setup(json, setup);
-  json.member("concurrent", split);
-  json.member("groups", static_cast<std::int64_t>(bench.groups().size()));
-  json.key("results");
-  json.begin_array();
-  for (const AlikeGroups& row : table.rows) {
-    const BenchFigures figures = figures_of(setup, bench, row);
-    json.begin_object(JsonWriter::Layout::kOneLine);
-    json.member("size_bytes", row.size);
-    json.member("groups", row.count);
-    json.member("ranks", figures.ranks);
-    json.member("first_gpu", figures.first_gpu);
-    json.member("alone_us", figures.alone_us);
-    json.member("time_us", figures.time_us);
-    json.member("slowdown", figures.slowdown);
-    json.member("alone_busbw_gb_s", figures.alone_busbw);
-    json.member("algbw_gb_s", figures.algbw);
-    json.member("busbw_gb_s", figures.busbw);
-    json.member("algorithm", name_of(row.outcome.alone.algorithm));
-    json.member("protocol", name_of(row.outcome.alone.protocol));
-    json.member("grade", name_of(setup.network.grade));
-    json.end_object();
-  }
-  json.end_array();
-  write_swept_links(json, table.hot_links);
-  json.end_object();
-  return json.text();
-}
-
-std::string to_table(const CollectiveSetup& setup, const std::string& split,
-                     const ConcurrentBench& bench, const ConcurrentResults& table) {
-  std::string text = sweep_heading(
-      setup, " in " + counted(std::ssize(bench.groups()), "group") + " at once (" + split + ")");
-  if (table.has_collisions)
-    text += std::string(
-                "# routes are hashed (ECMP): \"together\" is the slowest group, as a mean over all "
-                "seeds\n# ") +
-            kLosslessNote + "\n";
-  text += printed("#%15s %7s %6s %9s %9s %9s %12s %12s %12s %10s %9s\n", "size", "groups", "ranks",
-                  "first GPU", "algorithm", "protocol", "time alone", "together", "busbw alone",
-                  "together", "slowdown");
-  text += printed("#%15s %7s %6s %9s %9s %9s %12s %12s %12s %10s %9s\n", "(B)", "", "", "", "", "",
-                  "(us)", "(us)", "(GB/s)", "(GB/s)", "");
-  for (const AlikeGroups& row : table.rows) {
-    const BenchFigures figures = figures_of(setup, bench, row);
-    text += printed(
-        "%16lld %7lld %6lld %9lld %9s %9s %12.2f %12.2f %12.2f %10.2f %9.3f\n",
-        static_cast<long long>(row.size), static_cast<long long>(row.count),
-        static_cast<long long>(figures.ranks), static_cast<long long>(figures.first_gpu),
-        name_of(row.outcome.alone.algorithm).data(), name_of(row.outcome.alone.protocol).data(),
-        figures.alone_us, figures.time_us, figures.alone_busbw, figures.busbw, figures.slowdown);
-  }
-  if (!setup.network.note.empty()) text += "# " + setup.network.note + "\n";
-  for (const SweptLink& loaded : table.hot_links)
-    text += printed("# utilization at the last size: %5.1f %%  ", 100 * loaded.busy) + loaded.name +
-            ": " + groups_text(loaded.first_gpus) + "\n";
+std::string concurrent_text(const CollectiveSetup& setup, const ConcurrentResults& results) {
+  std::string text;
+  if (results.has_collisions)
+    text += fmt::format(
+        "# routes are hashed (ECMP): \"together\" is the slowest group, as a mean over all "
+        "seeds\n# {}\n",
+        kLosslessNote);
+  text += nccl_table(results.rows, {{"size_bytes", "size", "(B)", 16},
+                                    {"groups", "groups", "", 7},
+                                    {"ranks", "ranks", "", 6},
+                                    {"first_gpu", "first GPU", "", 9},
+                                    {"algorithm", "algorithm", "", 9},
+                                    {"protocol", "protocol", "", 9},
+                                    {"alone_us", "time alone", "(us)", 12, 2},
+                                    {"time_us", "together", "(us)", 12, 2},
+                                    {"alone_busbw_gb_s", "busbw alone", "(GB/s)", 12, 2},
+                                    {"busbw_gb_s", "together", "(GB/s)", 10, 2},
+                                    {"slowdown", "slowdown", "", 9, 3}});
+  if (!setup.network.note.empty()) text += fmt::format("# {}\n", setup.network.note);
+  for (const SweptLink& link : results.hot_links)
+    text += fmt::format("# utilization at the last size: {:5.1f} %  {}: {}\n", 100 * link.busy,
+                        link.name, groups_text(link.first_gpus));
   return text;
 }
 
 }  // namespace
 
-std::string concurrent_collectives(const CollectiveSetup& setup, const std::string& split,
-                                   bool json) {
+Answer concurrent_answer(const CollectiveSetup& setup, const std::string& split) {
   if (!setup.further_networks.empty())
     throw Error(ErrorKind::kUnsupported,
                 "--concurrent: the first " + std::to_string(setup.gpus) + " GPUs of topology \"" +
@@ -218,11 +175,18 @@ std::string concurrent_collectives(const CollectiveSetup& setup, const std::stri
                       &draw});
     std::ranges::stable_sort(runs, {}, &Together::makespan);
     const Together& middle = runs[runs.size() / 2];
-    const auto of_size = fold_alike(bench, size, middle.outcomes);
-    table.rows.insert(table.rows.end(), of_size.begin(), of_size.end());
+    for (const AlikeGroups& row : fold_alike(bench, size, middle.outcomes))
+      table.rows.push_back(alike_group_figures(setup, bench, row));
     if (size == setup.sizes.back()) table.hot_links = hot_links(setup, middle, size);
   }
-  return json ? to_json(setup, split, bench, table) : to_table(setup, split, bench, table);
+  const std::string groups =
+      fmt::format(" in {} at once ({})", counted(std::ssize(bench.groups()), "group"), split);
+  return collective_answer({sweep_setup_figures(setup, table.has_collisions),
+                            {"concurrent", split},
+                            {"groups", bench.groups().size()},
+                            {"results", table.rows},
+                            {"hot_links", list_of(table.hot_links, swept_link_figures)}},
+                           sweep_heading(setup, groups), concurrent_text(setup, table));
 }
 
 }  // namespace stepcast::cli

@@ -55,8 +55,4 @@ CollectiveSetup set_up_collective(const CollectiveArguments& arguments,
 /// Size over time, in 1e9 bytes per second; 0 when no time passes.
 double algorithm_bandwidth(std::int64_t size, Seconds time);
 
-/// The table or JSON document of --concurrent; `split` is its argument.
-std::string concurrent_collectives(const CollectiveSetup& setup, const std::string& split,
-                                   bool json);
-
 }  // namespace stepcast::cli

@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "sim/base/json_writer.h"
+#include "sim/base/answer/answer.h"
 #include "sim/network/bench/concurrent_bench.h"
 #include "tools/cli/collective_setup.h"
 
@@ -40,11 +40,30 @@ struct Sweep {
 
 Sweep run_sweep(const CollectiveSetup& setup);
 
-/// These format the parts that the answers with and without --concurrent have in common.
-void write_sweep_setup(JsonWriter& json, const CollectiveSetup& setup);
-void write_swept_links(JsonWriter& json, const std::vector<SweptLink>& links);
-/// Returns the heading of a table. `groups` follows the name of the collective.
+/// A column in the layout of nccl-tests, which other programs parse.
+struct NcclColumn {
+  const char *key, *title;
+  const char* unit;  ///< for the second line of the header, which ends before a null unit
+  int width;
+  int decimals = -1;  ///< -1 for integers and names
+};
+
+/// Returns the two lines of the header, and a line for each of `rows`. A null figure is shown as
+/// "-".
+std::string nccl_table(const std::vector<Figures>& rows, const std::vector<NcclColumn>& columns);
+
+/// Returns the answer that has `figures` with the list "results", and whose text is the comment
+/// `heading` followed by `body`. The body must state the notes of `figures`.
+Answer collective_answer(Figures figures, const std::string& heading, const std::string& body);
+
+/// These return the parts that the answers with and without --concurrent have in common.
+/// `has_collisions` is as in Sweep, and `groups` follows the name of the collective.
+Figures sweep_setup_figures(const CollectiveSetup& setup, bool has_collisions);
+Figures swept_link_figures(const SweptLink& link);
 std::string sweep_heading(const CollectiveSetup& setup, const std::string& groups = "");
+
+/// Returns the answer of --concurrent, whose argument is `split`.
+Answer concurrent_answer(const CollectiveSetup& setup, const std::string& split);
 
 /// The outcomes at message fidelity, indexed by ECMP seed, message size and group.
 using MessageSweep = std::vector<std::map<std::int64_t, std::vector<ConcurrentBench::Outcome>>>;

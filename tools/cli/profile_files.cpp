@@ -1,8 +1,8 @@
 #include "tools/cli/profile_files.h"
 
+#include <fmt/format.h>
 #include <unistd.h>
 
-#include <cstdio>
 #include <map>
 
 #include "sim/apps/fit/calibration/kernels/anchored_transfer.h"
@@ -12,7 +12,6 @@
 #include "sim/base/named_by.h"
 #include "sim/base/output/output_path.h"
 #include "sim/base/plain_text.h"
-#include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
 #include "sim/base/text/file_extension.h"
 #include "sim/scenario/default_profile.h"
@@ -161,7 +160,7 @@ int profile_from_files(const TransferArguments& arguments, const std::string& ou
   const auto command = with_profile_flag({"stepcast", "predict", "--model", "125m", "--topology",
                                           usual.empty() ? "YOUR_CLUSTER" : usual},
                                          file);
-  print(speeds_table(to, timed, library) + "\n" + profile_command_text(command));
+  print(speeds_table(speed_figures(to, timed, library)) + "\n" + profile_command_text(command));
   return 0;
 }
 
@@ -181,8 +180,8 @@ void require_replaceable(const std::string& output, std::string_view path,
 
 std::string new_profile_file() {
   if (::access(".", W_OK) == 0) return unused_file_name("my-profile", ".json");
-  std::fputs("warning: this folder is read-only, so the profile is not saved; add -o FILE\n",
-             stderr);
+  print_note(warning_note("read_only_folder",
+                          "this folder is read-only, so the profile is not saved; add -o FILE"));
   return "";
 }
 
@@ -193,8 +192,8 @@ void save_profile(const std::string& file, DeviceProfile profile, const std::str
   write_output(file, json.text(), "device profile, for --profile:");
 }
 
-std::string speeds_table(const Device& device, const std::vector<TimedKernel>& timed,
-                         const Library& library) {
+Figures speed_figures(const Device& device, const std::vector<TimedKernel>& timed,
+                      const Library& library) {
   struct Sums {
     Seconds measured{}, shipped{};
     double flops = 0, bytes = 0;
@@ -226,16 +225,32 @@ std::string speeds_table(const Device& device, const std::vector<TimedKernel>& t
     } catch (const Error&) {  // The shipped profile has no model of this kernel.
     }
   }
-  std::string text = "Speeds against the shipped profile " + shipped.name + ":\n" +
-                     printed("  %-18s %15s %15s %7s\n", "kernels", "measured", "shipped", "ratio");
-  for (const auto& entry : classes) {
+  const auto of_class = [](const auto& entry) {
     const Sums& sums = entry.second;
     const auto speed = [&](Seconds time) {
-      return sums.flops > 0 ? to_text(Flops(sums.flops) / time)
-                            : to_text(BytesPerSec(sums.bytes / time.value()));
+      return sums.flops > 0 ? Figures{{"flops_per_s", Flops(sums.flops) / time}}
+                            : Figures{{"bytes_per_s", BytesPerSec(sums.bytes / time.value())}};
     };
-    text += printed("  %-18s %15s %15s %7.2f\n", entry.first.c_str(), speed(sums.measured).c_str(),
-                    speed(sums.shipped).c_str(), sums.shipped / sums.measured);
+    return Figures{{"name", entry.first},
+                   {"measured", speed(sums.measured)},
+                   {"shipped", speed(sums.shipped)},
+                   {"ratio", sums.shipped / sums.measured}};
+  };
+  return {{"shipped_profile", shipped.name}, {"speeds", list_of(classes, of_class)}};
+}
+
+std::string speeds_table(const Figures& figures) {
+  std::string text =
+      fmt::format("Speeds against the shipped profile {}:\n  {:18} {:>15} {:>15} {:>7}\n",
+                  figures.at("shipped_profile").text(), "kernels", "measured", "shipped", "ratio");
+  const Datum speeds = figures.at("speeds");
+  for (const Datum& element : *speeds.list()) {
+    const Figures& row = *element.object();
+    const auto speed = [&](const char* key) {
+      return row.at(key).object()->all().front().value.text();
+    };
+    text += fmt::format("  {:18} {:>15} {:>15} {:7.2f}\n", row.at("name").text(), speed("measured"),
+                        speed("shipped"), *row.at("ratio").number());
   }
   return text;
 }

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "sim/apps/fit/calibration/kernels/kernel_fit.h"
+#include "sim/base/answer/figures.h"
 #include "sim/scenario/scenario.h"
 #include "tools/cli/common/options.h"
 
@@ -31,9 +32,11 @@ std::string new_profile_file();
 /// Writes `profile` under the name of `file`. `source` says where its times come from.
 void save_profile(const std::string& file, DeviceProfile profile, const std::string& source);
 
-/// Formats the speed of each class of kernels beside that of the device's shipped profile.
-std::string speeds_table(const Device& device, const std::vector<TimedKernel>& timed,
-                         const Library& library);
+/// Returns "speeds": that of each class of kernels beside that of the device's "shipped_profile".
+Figures speed_figures(const Device& device, const std::vector<TimedKernel>& timed,
+                      const Library& library);
+/// Formats the result of speed_figures().
+std::string speeds_table(const Figures& figures);
 
 /// Returns `command` with --profile `file`, or no words if there is no command or no file to read.
 std::vector<std::string> with_profile_flag(std::vector<std::string> command,

@@ -81,7 +81,9 @@ int tune_command(const TuneArguments& arguments, const Options& flags) {
   if (arguments.trains) {
     warn_of_flags("--verbose", "live trials", flags);
     live.fields = std::move(fields);
-    return tune_live(live);
+    FormatArguments formats;
+    formats.json = live.json;
+    return tune_live(live, formats);
   }
   const Tuning tuning = [&] {
     Progress progress("predictions");

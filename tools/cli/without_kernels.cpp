@@ -42,7 +42,7 @@ void add_profile(Options& options, std::function<int()>& run) {
   options.add("--budget", arguments->budget, "seconds after which no round starts")
       .number_in(0, 1e6);
   options.add("--again", arguments->again, "replace the output instead of extending it");
-  options.add("--json", arguments->json, "print JSON instead of the table");
+  arguments->declare_format(options);
   const std::size_t num_timing_options = options.all().size();
   const Option& output =
       options.add("-o,--output", arguments->output, "device profile to write or extend")
@@ -63,10 +63,12 @@ void add_profile(Options& options, std::function<int()>& run) {
 
 int refuse_live(const Failure& failure, bool /*local*/) { return say(failure); }
 
-int tune_live(const LiveTuning& /*tuning*/) { throw needs_kernels("tune --live"); }
+int tune_live(const LiveTuning& /*tuning*/, const FormatArguments& /*formats*/) {
+  throw needs_kernels("tune --live");
+}
 
 int run_live_sweep(const LiveSweep& /*sweep*/, const std::string& /*op*/,
-                   const std::vector<std::int64_t>& /*sizes*/, bool /*json*/) {
+                   const std::vector<std::int64_t>& /*sizes*/, const FormatArguments& /*formats*/) {
   throw needs_kernels("collective --live");
 }
 

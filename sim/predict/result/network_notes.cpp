@@ -43,6 +43,13 @@ bool assumes_lossless_ethernet(const Topology& topology) {
          });
 }
 
+Note network_profile_note(const NetworkProfile& profile, bool spans_nodes) {
+  const MessageFields fields = {{"network_profile", profile.name}};
+  return profile.has_slow_fabric && spans_nodes
+             ? warning_note(kSlowFabricCode, profile.note, fields)
+             : assumption_note(kNetworkProfileCode, profile.note, fields);
+}
+
 bool is_network_note(const Note& note) {
   return note.code == kLosslessCode || note.code == kNetworkProfileCode ||
          note.code == kSlowFabricCode || note.code == kFaultsCode || note.code == kWanBufferCode;
@@ -53,14 +60,11 @@ std::vector<Note> network_notes(const Scenario& scenario, const Report& report) 
   const NetworkProfile& profile = scenario.network_profile;
   const bool is_slow = profile.has_slow_fabric && report.num_nodes > 1;
   if (scenario.num_gpus > 1 && !profile.note.empty() && !is_slow)
-    notes.push_back(
-        assumption_note(kNetworkProfileCode, profile.note, {{"network_profile", profile.name}}));
+    notes.push_back(network_profile_note(profile, report.num_nodes > 1));
   if (report.num_nodes == 1) return notes;
   if (assumes_lossless_ethernet(scenario.topology))
     notes.push_back(assumption_note(kLosslessCode, kLosslessNote));
-  if (is_slow)
-    notes.push_back(
-        warning_note(kSlowFabricCode, profile.note, {{"network_profile", profile.name}}));
+  if (is_slow) notes.push_back(network_profile_note(profile, true));
   std::string faults;
   for (const std::string& fault : fault_texts(scenario.topology))
     faults += (faults.empty() ? "faults: " : "; ") + fault;

@@ -22,6 +22,9 @@ bool assumes_lossless_ethernet(const Topology& topology);
 /// The code of the network profile's caveat, which only the details of a report show.
 inline constexpr std::string_view kNetworkProfileCode = "network_profile";
 
+/// Returns the `note` of `profile`. It is a warning if it tells of a slow fabric that the job uses.
+Note network_profile_note(const NetworkProfile& profile, bool spans_nodes);
+
 /// Returns whether `note` comes from network_notes().
 bool is_network_note(const Note& note);
 

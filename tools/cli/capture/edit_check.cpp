@@ -5,10 +5,10 @@
 #include <filesystem>
 #include <iterator>
 
+#include "sim/base/answer/plain_answer.h"
 #include "sim/base/file_io.h"
 #include "sim/base/input_guard.h"
 #include "sim/base/json_document.h"
-#include "sim/base/json_list.h"
 #include "sim/base/process/program_output.h"
 #include "sim/base/words.h"
 #include "sim/workload/recorded_step.h"
@@ -42,53 +42,35 @@ std::string real_path(const std::string& name, const CaptureRecipe& recipe) {
   return real;
 }
 
-void write_hunks(JsonWriter& json, const ScriptPatch& patch) {
-  json.begin_array();
-  for (const PatchHunk& hunk : patch.hunks) {
-    json.begin_object();
-    json.member("file", hunk.file);
-    json.member("line", hunk.line);
-    json.member("removed", hunk.removed);
-    json.member("text", hunk.text);
-    json.end_object();
-  }
-  json.end_array();
+Figures hunk_figures(const PatchHunk& hunk) {
+  return {{"file", hunk.file}, {"line", hunk.line}, {"removed", hunk.removed}, {"text", hunk.text}};
 }
 
-void write_changes(JsonWriter& json, const ScriptPatch& patch,
-                   const std::vector<ScriptChange>& changes) {
-  json.begin_array();
-  for (const ScriptChange& change : changes) {
-    std::vector<std::int64_t> lines;
-    for (const SourceLocation& source : change.lines)
-      lines.push_back(number_of<std::int64_t>(source.line).value_or(0));
-    json.begin_object();
-    json.member("action", change.action);
-    if (!lines.empty()) json.member("file", patch.paths.at(change.lines.front().file));
-    write_list(json, "lines", lines);
-    write_list(json, "arguments", change.arguments);
-    json.end_object();
-  }
-  json.end_array();
+std::vector<Figures> script_change_figures(const ScriptPatch& patch,
+                                           const std::vector<ScriptChange>& changes) {
+  const auto line_of = [](const SourceLocation& source) {
+    return number_of<std::int64_t>(source.line).value_or(0);
+  };
+  return list_of(changes, [&](const ScriptChange& change) {
+    return Figures{
+        {"action", change.action},
+        {"file", change.lines.empty() ? Datum() : patch.paths.at(change.lines.front().file)},
+        {"lines", list_of(change.lines, line_of)},
+        {"arguments", change.arguments}};
+  });
 }
 
 /// Returns the request that tools/python/stepcast_capture/edits/patch.py reads.
 std::string request_for(const ScriptPatch& patch, const std::vector<ScriptChange>& changes,
                         std::string_view rule, const CaptureRecipe& recipe) {
-  JsonWriter json(JsonWriter::Layout::kOneLine);
-  json.begin_object();
-  json.member("folder", recipe.command.folder);
-  json.member("rule", rule);
   std::vector<std::string> files;
   for (const auto& [path, signature] : recipe.inputs.value_or(ScriptInputs{}))
     if (path.ends_with(".py") && !is_installed_file(path)) files.push_back(path);
-  write_list(json, "files", files);
-  json.key("hunks");
-  write_hunks(json, patch);
-  json.key("changes");
-  write_changes(json, patch, changes);
-  json.end_object();
-  return json.text();
+  return json_line(Figures{{"folder", recipe.command.folder},
+                           {"rule", rule},
+                           {"files", files},
+                           {"hunks", list_of(patch.hunks, hunk_figures)},
+                           {"changes", script_change_figures(patch, changes)}});
 }
 
 /// Adds `changes` to the diff, and looks for the script's own switch for `rule`.
@@ -150,14 +132,13 @@ ScriptPatch with_edit(ScriptPatch patch, const Edit& edit, const CaptureRecipe& 
 }
 
 CaptureRecipe patched(CaptureRecipe recipe, const ScriptPatch& patch) {
-  JsonWriter json(JsonWriter::Layout::kOneLine);
-  write_hunks(json, patch);
   const std::string& comparing = patch.last.comparing_hunks;
-  recipe.command.variables.push_back(std::string(kHunksVariable) + "=" +
-                                     (comparing.empty() ? json.text() : comparing));
-  JsonWriter changes(JsonWriter::Layout::kOneLine);
-  write_changes(changes, patch, patch.unoffered.in_memory);
-  recipe.command.variables.push_back(std::string(kInMemoryVariable) + "=" + changes.text());
+  recipe.command.variables.push_back(
+      std::string(kHunksVariable) + "=" +
+      (comparing.empty() ? json_line(list_of(patch.hunks, hunk_figures)) : comparing));
+  recipe.command.variables.push_back(
+      std::string(kInMemoryVariable) + "=" +
+      json_line(script_change_figures(patch, patch.unoffered.in_memory)));
   for (const auto& [name, value] : patch.variables)
     recipe.command.variables.push_back(name + "=" + value);
   return recipe;

@@ -1,20 +1,22 @@
 #include "tools/cli/capture/profile_record.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <cstdio>
 #include <cstdlib>
 #include <filesystem>
 
+#include "sim/base/answer/plain_answer.h"
 #include "sim/base/input_guard.h"
-#include "sim/base/json_list.h"
-#include "sim/base/messages/message_json.h"
 #include "sim/base/output/output_path.h"
 #include "sim/base/plain_text.h"
-#include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
 #include "sim/capture/profiled_calls.h"
 #include "sim/frameworks/accelerate_rules.h"
 #include "sim/predict/load/load_capture.h"
+#include "sim/report/report_json.h"
+#include "sim/report/weak_grounds.h"
 #include "sim/stepcast.h"
 #include "sim/workload/recorded_step.h"
 #include "tools/cli/capture/recipes.h"
@@ -31,23 +33,21 @@ constexpr double kDefaultBudget = 60;
 std::string request_of(const RecordProfileArguments& arguments, const Scenario& scenario,
                        bool is_own, const std::string& output) {
   const RecordOrigin& origin = scenario.recorded->origin;
-  JsonWriter json(JsonWriter::Layout::kOneLine);
-  json.begin_object();
-  json.member("record", std::filesystem::absolute(origin.file).string());
-  json.member("output", output);
-  json.member("device", scenario.topology.device.name);
-  json.member("num_sms", scenario.topology.device.num_sms);
-  json.member("memory_bytes", scenario.topology.device.memory_capacity.value());
-  json.member("power_limit", power_limit_of(scenario.topology.device, scenario.stack).value());
-  json.member("gpu", runs_on_cpus(scenario) ? -1 : arguments.gpu);
-  // On CPUs, time the operators of all ranks concurrently, because the ranks share the host's
-  // memory and execute their collectives on the CPU. On a GPU, time only one rank.
-  json.member("ranks", runs_on_cpus(scenario) ? origin.ranks : 1);
-  json.member("rounds", arguments.rounds);
-  json.member("budget", arguments.budget.value_or(kDefaultBudget));
-  json.member("runs_compiled_code", is_own || arguments.runs_compiled);
-  json.end_object();
-  return json.text();
+  const Device& device = scenario.topology.device;
+  return json_line(Figures{
+      {"record", std::filesystem::absolute(origin.file).string()},
+      {"output", output},
+      {"device", device.name},
+      {"num_sms", device.num_sms},
+      {"memory_bytes", device.memory_capacity},
+      {"power_limit", power_limit_of(device, scenario.stack)},
+      {"gpu", runs_on_cpus(scenario) ? -1 : arguments.gpu},
+      // On CPUs, time the operators of all ranks concurrently, because the ranks share the host's
+      // memory and execute their collectives on the CPU. On a GPU, time only one rank.
+      {"ranks", runs_on_cpus(scenario) ? origin.ranks : 1},
+      {"rounds", arguments.rounds},
+      {"budget", arguments.budget.value_or(kDefaultBudget)},
+      {"runs_compiled_code", is_own || arguments.runs_compiled}});
 }
 
 /// Returns the captured command's environment assignments (NAME=VALUE) to apply when replaying its
@@ -164,44 +164,40 @@ ReplayReview reviewed_result(const JsonValue& result, const Record& record,
   return review;
 }
 
-std::string summary_json(const std::string& machine, const ReplayReview& review,
-                         const Report& before, const Report& after) {
-  JsonWriter json;
-  json.begin_object();
-  json.member("schema", "stepcast.operator_profile/1");
-  json.member("machine", machine);
-  json.member("operators", review.timed.size());
-  json.member("profiled_share", after.facts->profiled_share);
-  json.member("step_time_before_s", before.step_time.value());
-  json.member("step_time_s", after.step_time.value());
-  json.member("relative_sigma_before", before.relative_sigma);
-  json.member("relative_sigma", after.relative_sigma);
-  if (review.replay_ratio > 0) json.member("replay_ratio", review.replay_ratio);
-  json.member("check", review.check);
-  write_list(json, "warnings", note_texts(review.warnings));
-  write_coded_notes(json, "coded_notes", review.warnings);
-  json.key("left_out");
-  json.begin_object();
-  for (const auto& [name, reason] : review.left_out) json.member(name, reason);
-  json.end_object();
-  json.end_object();
-  return json.text();
-}
-
-std::string summary_text(const std::string& machine, const ReplayReview& review,
-                         const Report& before, const Report& after) {
+/// `after` is the prediction of `profiled`, the scenario with the new profile.
+Answer operator_profile_answer(const std::string& machine, const ReplayReview& review,
+                               const Report& before, const Scenario& profiled,
+                               const Report& after) {
   std::string text =
-      printed("Timed %zu distinct operators on %s, which take %.0f %% of the kernels' time\n",
-              review.timed.size(), machine.c_str(), 100 * after.facts->profiled_share);
+      fmt::format("Timed {} distinct operators on {}, which take {:.0f} % of the kernels' time\n",
+                  review.timed.size(), machine, 100 * after.facts->profiled_share);
   for (const auto& [label, report] : {std::pair{"before", &before}, {"now", &after}})
-    text += printed("  %-7s step of %s; likely %s to %s\n", label,
-                    to_text(report->expected_step_time).c_str(),
-                    to_text(report->step_time_p10).c_str(), to_text(report->step_time_p90).c_str());
-  text += "  " + review.check + "\n";
-  for (const auto& [name, reason] : review.left_out)
-    text += "  not timed: " + name + ": " + reason + "\n";
-  for (const Note& warning : review.warnings) text += "  warning: " + warning.text + "\n";
-  return text;
+    text += fmt::format("  {:7} step of {}; likely {} to {}\n", label,
+                        to_text(report->expected_step_time), to_text(report->step_time_p10),
+                        to_text(report->step_time_p90));
+  text += fmt::format("  {}\n", review.check);
+  Figures left_out;
+  for (const auto& [name, reason] : review.left_out) {
+    left_out.add(name, reason);
+    text += fmt::format("  not timed: {}: {}\n", name, reason);
+  }
+  for (const Note& warning : review.warnings) text += fmt::format("  warning: {}\n", warning.text);
+  return {.schema = "stepcast.operator_profile/2",
+          .figures = {{"machine", machine},
+                      {"operators", review.timed.size()},
+                      {"profiled_share", after.facts->profiled_share},
+                      step_time_figures(after),
+                      {"expected_step_time_before_s", before.expected_step_time},
+                      {"step_time_p10_before_s", before.step_time_p10},
+                      {"step_time_p90_before_s", before.step_time_p90},
+                      {"relative_sigma_before", before.relative_sigma},
+                      {"simulated", Figures{{"step_time_before_s", before.step_time}}},
+                      {"replay_ratio", when(review.replay_ratio > 0, review.replay_ratio)},
+                      {"check", review.check},
+                      {"left_out", left_out},
+                      noted(review.warnings),
+                      noted(notes_of(profiled, after))},
+          .document = verbatim_document("Operators of " + profiled.name, text, review.warnings)};
 }
 
 }  // namespace
@@ -254,10 +250,9 @@ int profile_record(const RecordProfileArguments& arguments) {
   publish_outputs();  // The timings are kept even if the prediction fails.
   const InputGuard reading;
   const std::vector<std::string> with_profile = {"device_profile=" + json.text()};
-  const Report after =
-      predict(load_changed_scenario(arguments.scenario, library, with_profile)).report;
-  print(arguments.json ? summary_json(machine, review, before, after)
-                       : summary_text(machine, review, before, after));
+  const Scenario profiled = load_changed_scenario(arguments.scenario, library, with_profile);
+  print_answer(operator_profile_answer(machine, review, before, profiled, predict(profiled).report),
+               arguments, {.is_long_work = true, .is_whole = true});
   const auto command = with_profile_flag({"stepcast", "predict", arguments.scenario}, file);
   print_about_files(profile_command_text(command));
   return 0;

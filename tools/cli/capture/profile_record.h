@@ -5,17 +5,18 @@
 #include <optional>
 #include <string>
 
+#include "tools/cli/common/answer.h"
 #include "tools/cli/common/options.h"
 
 namespace stepcast::cli {
 
 /// The arguments of `stepcast profile` that apply to a capture.
-struct RecordProfileArguments {
+struct RecordProfileArguments : FormatArguments {
   std::string scenario, output, python;
   std::string on = "auto";  ///< the device type to profile on: "cpu", "cuda" or "auto"
   int gpu = 0, rounds = 8;
   std::optional<double> budget;
-  bool runs_compiled = false, again = false, json = false;
+  bool runs_compiled = false, again = false;
 
   /// Declares the command-line options that apply only to captured scripts.
   void declare(Options& options, const Option& scenario_option);

@@ -6,10 +6,10 @@
 
 #include "sim/apps/choose/advice/script_patch.h"
 #include "sim/apps/choose/replicas/replica_search.h"
+#include "sim/base/answer/plain_answer.h"
 #include "sim/base/file_io.h"
 #include "sim/base/input_guard.h"
 #include "sim/base/json_fields.h"
-#include "sim/base/json_list.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/program_part.h"
 #include "sim/predict/load/load_capture.h"
@@ -40,30 +40,26 @@ void require_capturable(const Topology& topology, std::int64_t gpus) {
 /// Returns the recorder's settings as JSON, which tools/python/stepcast_capture/settings.py reads.
 std::string settings_of(const Run& run, const IsolatedRun& isolated) {
   const Device& device = run.topology.device;
-  JsonWriter json(JsonWriter::Layout::kOneLine);
-  json.begin_object();
-  json.member("command", shown_command(run.recipe.command));
-  json.member("folder", isolated.shared_folder());
-  json.member("cache", isolated.cache_folder());
-  json.member("owner", getpid());
-  json.member("gpus", std::max<std::int64_t>(run.gpus, 1));
-  json.member("gpus_are_stated", run.gpus > 0);
-  json.member("gpus_per_node", run.topology.node.gpus);
-  json.member("gpu_name", device.name);
-  json.member("generation", device.generation);
-  json.member("compute_capability", device.cuda_features().compute_capability);
-  json.member("has_own_capability", device.own_cuda_features.has_value());
-  json.member("memory_bytes", device.memory_capacity.value());
-  json.member("num_sms", device.num_sms);
-  json.member("null_driver", program_part("libstepcast_null_driver.so").string());
-  write_list(json, "stand_ins", run.recipe.stand_ins);
-  json.member("max_steps", run.recipe.max_steps);
-  json.member("reads_hub", run.recipe.command.reach == Reach::kHub);
-  json.member("force", run.recipe.force);
-  json.member("measured_steps", run.measured_steps);
-  json.member("record", run.record);
-  json.end_object();
-  return json.text();
+  return json_line(Figures{{"command", shown_command(run.recipe.command)},
+                           {"folder", isolated.shared_folder()},
+                           {"cache", isolated.cache_folder()},
+                           {"owner", getpid()},
+                           {"gpus", std::max<std::int64_t>(run.gpus, 1)},
+                           {"gpus_are_stated", run.gpus > 0},
+                           {"gpus_per_node", run.topology.node.gpus},
+                           {"gpu_name", device.name},
+                           {"generation", device.generation},
+                           {"compute_capability", device.cuda_features().compute_capability},
+                           {"has_own_capability", device.own_cuda_features.has_value()},
+                           {"memory_bytes", device.memory_capacity.value()},
+                           {"num_sms", device.num_sms},
+                           {"null_driver", program_part("libstepcast_null_driver.so").string()},
+                           {"stand_ins", run.recipe.stand_ins},
+                           {"max_steps", run.recipe.max_steps},
+                           {"reads_hub", run.recipe.command.reach == Reach::kHub},
+                           {"force", run.recipe.force},
+                           {"measured_steps", run.measured_steps},
+                           {"record", run.record}});
 }
 
 /// Runs the user's command under the recorder, and returns the recorder's output. Stores the

@@ -5,6 +5,8 @@
 #include <string>
 #include <vector>
 
+#include "tools/cli/common/answer.h"
+
 namespace stepcast::cli {
 
 struct LiveSweep {
@@ -17,6 +19,6 @@ struct LiveSweep {
 
 /// Measures and prints. Returns the exit code. Throws Error(kLiveRank) when a rank fails.
 int run_live_sweep(const LiveSweep& sweep, const std::string& op,
-                   const std::vector<std::int64_t>& sizes, bool json);
+                   const std::vector<std::int64_t>& sizes, const FormatArguments& formats);
 
 }  // namespace stepcast::cli

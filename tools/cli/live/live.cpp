@@ -20,6 +20,7 @@
 #include "sim/plan/step_flops.h"
 #include "sim/stepcast.h"
 #include "tools/cli/commands.h"
+#include "tools/cli/common/answer.h"
 #include "tools/cli/common/memory_fit.h"
 #include "tools/cli/common/output.h"
 #include "tools/cli/common/scenario_arguments.h"
@@ -31,7 +32,6 @@
 #include "tools/cli/live/live_ranks.h"
 #include "tools/cli/live/live_training.h"
 #include "tools/cli/results/live_measurement.h"
-#include "tools/cli/results/live_page.h"
 #include "tools/cli/results/live_report.h"
 
 namespace stepcast::cli {
@@ -41,18 +41,18 @@ namespace {
 /// operating system's scheduler.
 constexpr std::size_t kMaxSharing = 8;
 
-struct LiveArguments {
+struct LiveArguments : FormatArguments {
   ScenarioArguments job;
   std::int64_t steps = 20;
   std::int64_t rounds = 8;
   std::uint64_t seed = 1;
   std::optional<double> learning_rate;
   double stand_still_s = 10;
-  std::string device = "auto", text, images, trace, loss_csv, tensorboard, page;
+  std::string device = "auto", text, images, trace, loss_csv, tensorboard;
   TrainingOptions training;
   VerdictArguments verdict;
   const Option* seed_option = nullptr;  ///< tells whether --seed was given
-  bool reference = false, through_host = false, json = false, compare = false, local = false;
+  bool reference = false, through_host = false, compare = false, local = false;
 };
 
 /// Returns a text of the settings that must be identical on all ranks, such as the device and the
@@ -112,6 +112,7 @@ std::optional<Error> put_out(const LiveArguments& arguments, const LiveRun& run)
   const auto attempt = [&](const auto& output) {
     try {
       PendingOutput set;
+      set.notes = set.outer->notes;  // The answer repeats the warnings among them.
       output();
       set.publish();
     } catch (const Error& error) {
@@ -123,10 +124,6 @@ std::optional<Error> put_out(const LiveArguments& arguments, const LiveRun& run)
       write_losses(run.outcome.losses(run.job), first_step(run), run.outcome.failure.empty(),
                    arguments.loss_csv);
     });
-  attempt([&] {
-    if (!arguments.trace.empty()) write_trace(run, arguments.trace);
-    if (!arguments.page.empty()) write_output(arguments.page, live_page(run));
-  });
   if (run.events)
     attempt([&] {
       run.events->update(run.outcome.records());
@@ -137,7 +134,10 @@ std::optional<Error> put_out(const LiveArguments& arguments, const LiveRun& run)
       attempt([&] { throw Error(ErrorKind::kIo, why); });
   if (!first && is_existing_file(arguments.training.save) && run.outcome.ranks.front().has_saved)
     name_output(arguments.training.save, "checkpoint:");
-  attempt([&] { print(arguments.json ? live_json(run) : live_table(run)); });
+  attempt([&] {
+    print_answer(live_answer(run), arguments, {.is_long_work = true, .is_whole = true});
+    if (!arguments.trace.empty()) write_trace(run, arguments.trace);
+  });
   return first;
 }
 
@@ -299,8 +299,8 @@ void check_outputs(const LiveArguments& arguments, const LiveRanks& ranks) {
                 "--save-every replaces the checkpoint each time, so --save needs a file");
   if (is_same_file(arguments.training.resume, arguments.training.save))
     allow_update(arguments.training.save);
-  for (const std::string& file :
-       {arguments.trace, arguments.loss_csv, arguments.training.save, arguments.page})
+  for (const std::string& file : {arguments.trace, arguments.loss_csv, arguments.training.save,
+                                  arguments.page, arguments.csv})
     if (!file.empty()) ranks.on_this_machine() ? check_can_write(file) : announce_output(file);
 }
 
@@ -434,14 +434,13 @@ void add_live(Options& options, std::function<int()>& run) {
               "use the plain reference kernels instead of the optimized ones");
   options.add("--through-host", arguments->through_host,
               "communicate through host memory instead of NCCL, as ranks that share a GPU do");
-  options.add("--json", arguments->json, "print JSON instead of the table");
+  arguments->declare_format(options);
+  for (Option& option : options.all())
+    if (option.group == kOutputGroup) option.checked_by_command();
   options
       .add("--trace", arguments->trace,
            "write a Chrome trace of the last step (.json or .json.gz) for Perfetto; with "
            "--compare, the predicted step next to a measured one")
-      .writes_file()
-      .checked_by_command();
-  options.add("--report", arguments->page, "write a self-contained HTML report with charts")
       .writes_file()
       .checked_by_command();
   const Option& tensorboard =

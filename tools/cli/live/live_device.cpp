@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <numeric>
 #include <optional>
+#include <string>
+#include <variant>
 #include <vector>
 
 #include "kernels/cpu/blas.h"
@@ -17,12 +19,47 @@
 #include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
 #include "sim/scenario/resolve.h"
-#include "tools/cli/live/gpu_libraries.h"
+#include "tools/cli/common/output.h"
 #include "tools/cli/profile/local_machine.h"
 #include "tools/cli/profile/profile_targets.h"
 
 namespace stepcast::cli {
 namespace {
+
+/// Throws Error(kUnsupported) with the reason and the fix if `job` has convolutions and `module`
+/// has no kernels for them.
+void require_convolutions(const GpuModule& module, const Job& job) {
+  if (module.has_convolutions()) return;
+  for (const Program& program : job.programs)
+    for (const Block& block : program.blocks)
+      for (const Op& op : block.ops)
+        if (const auto* const compute = std::get_if<Compute>(&op.what);
+            compute != nullptr && compute->kernel.kind == KernelKind::kConvolutionForward)
+          throw Error(ErrorKind::kUnsupported,
+                      "the model's convolutions need cuDNN on a GPU, but this build has none: " +
+                          why_gpu_module_lacks("cuDNN"));
+}
+
+/// Returns whether ranks must communicate through host memory, because the user requested it or
+/// because the build lacks NCCL. If several ranks each have a GPU and only the missing NCCL forces
+/// this, prints a warning when `speaks` is set. With --compare, that case throws
+/// Error(kUnsupported) instead, since the result would be mistaken for a measurement of NCCL.
+bool communicates_through_host(const GpuModule& module, const DeviceChoice& choice,
+                               const GpuPlacement& placement, bool speaks) {
+  if (choice.through_host || module.has_nccl()) return choice.through_host;
+  if (placement.ranks() == 1 || !placement.each_has_its_own()) return true;
+  const std::string why = why_gpu_module_lacks("NCCL");
+  if (choice.compare)
+    throw Error(ErrorKind::kUnsupported,
+                "--compare cannot measure NCCL, because this build has none: " + why +
+                    ". Add --through-host to measure communication through host memory instead");
+  if (speaks)
+    print_note(warning_note(
+        "no_nccl",
+        "ranks communicate through host memory, which is slower, because this build has no NCCL: " +
+            why));
+  return true;
+}
 
 /// The prefix of the `device` field in the result of a run on CPUs. tools/gpu_verdicts.py depends
 /// on this value.

@@ -6,24 +6,25 @@
 #include "kernels/runtime/training/training_config.h"
 #include "sim/model/optimizers.h"
 #include "sim/predict/load/methods.h"
+#include "sim/report/report_json.h"
+#include "sim/report/weak_grounds.h"
 #include "sim/stepcast.h"
 #include "tools/cli/commands.h"
+#include "tools/cli/common/answer.h"
 #include "tools/cli/common/memory_fit.h"
 #include "tools/cli/common/output.h"
 #include "tools/cli/live/live_batches.h"
 #include "tools/cli/live/live_device.h"
 #include "tools/cli/live/live_ranks.h"
 #include "tools/cli/results/method_curves.h"
-#include "tools/cli/results/methods_page.h"
 
 namespace stepcast::cli {
 namespace {
 
-struct MethodsArguments {
-  std::string file, device = "auto", csv, svg, page;
+struct MethodsArguments : FormatArguments {
+  std::string file, device = "auto", svg;
   std::int64_t steps = 100;
   std::uint64_t seed = 1;
-  bool json = false;
 };
 
 /// Throws unless all methods train with the same global batch size and sequence length, and warns
@@ -86,12 +87,12 @@ int methods_command(const MethodsArguments& arguments) {
       .name = comparison.name, .measured_on = {}, .predicted_for = {}, .methods = {}};
   for (const Method& method : comparison.methods) {
     const Report report = predict(method.asked).report;
-    curves.methods.push_back({.name = method.name,
-                              .losses = {},
-                              .sent = {},
-                              .step = report.expected_step_time,
-                              .step_low = report.step_time_low,
-                              .step_high = report.step_time_high});
+    curves.methods.push_back(
+        {.name = method.name,
+         .losses = {},
+         .sent = {},
+         .step = report.expected_step_time,
+         .prediction = {step_time_figures(report), noted(notes_of(method.asked, report))}});
   }
   std::string device;
   for (std::size_t m = 0; m < curves.methods.size(); ++m)
@@ -103,10 +104,8 @@ int methods_command(const MethodsArguments& arguments) {
                        std::to_string(arguments.seed);
   curves.predicted_for = asked.model.name + " on " + std::to_string(asked.num_gpus) + " x " +
                          asked.topology.device.name;
-  print(arguments.json ? methods_json(curves) : methods_table(curves));
-  if (!arguments.csv.empty()) write_output(arguments.csv, methods_csv(curves));
+  print_answer(methods_answer(curves), arguments, {.is_long_work = true, .is_whole = true});
   if (!arguments.svg.empty()) write_output(arguments.svg, methods_svg(curves));
-  if (!arguments.page.empty()) write_output(arguments.page, methods_page(curves));
   return 0;
 }
 
@@ -126,12 +125,9 @@ void add_methods(Options& options, std::function<int()>& run) {
       .number_in(0, 9007199254740992.0);
   options.add("--device", arguments->device, "as in stepcast live (default: auto)")
       .one_of({"cpu", "cuda", "auto"});
-  options.add("--json", arguments->json, "print JSON instead of the table");
-  options.add("--csv", arguments->csv, "write every step of every method to a file").writes_file();
   options.add("--svg", arguments->svg, "plot the loss against steps, bytes sent and predicted time")
       .writes_file();
-  options.add("--report", arguments->page, "write a self-contained HTML report with charts")
-      .writes_file();
+  arguments->declare_format(options);
   run = [arguments] { return methods_command(*arguments); };
 }
 

@@ -26,7 +26,7 @@ bool diverged(const LiveOutcome& outcome) {
 
 }  // namespace
 
-int tune_live(const LiveTuning& tuning) {
+int tune_live(const LiveTuning& tuning, const FormatArguments& formats) {
   const Library library = find_library();
   std::string device;
   const auto train = [&](const LiveTrial& trial, std::int64_t steps,
@@ -65,7 +65,8 @@ int tune_live(const LiveTuning& tuning) {
     trials = run_trials(tuning, library, train,
                         [&](std::size_t done, std::size_t of) { progress.update(done, of); });
   }
-  print(tuning.json ? trials_json(tuning, trials, device) : trials_table(tuning, trials, device));
+  print_answer(trials_answer(tuning, trials, device), formats,
+               {.is_long_work = true, .is_whole = true});
   if (!std::isfinite(best_of(trials).losses.rungs.back().loss))
     throw Error(ErrorKind::kLiveRank, "every trial diverged; try lower learning rates");
   return 0;

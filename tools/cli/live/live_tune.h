@@ -3,6 +3,7 @@
 
 #include <string>
 
+#include "tools/cli/common/answer.h"
 #include "tools/cli/results/trial_search.h"
 
 namespace stepcast::cli {
@@ -13,6 +14,6 @@ struct LiveTuning : TrialSearch {
 };
 
 /// Runs a hyperparameter search with real training, prints the results, and returns the exit code.
-int tune_live(const LiveTuning& tuning);
+int tune_live(const LiveTuning& tuning, const FormatArguments& formats);
 
 }  // namespace stepcast::cli

@@ -1,5 +1,7 @@
 // stepcast profile: times kernels on this machine, or derives a profile for one device from the
 // profile of another.
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <cstdio>
 #include <cstdlib>
@@ -13,6 +15,7 @@
 #include "kernels/profiler/profile_overlay.h"
 #include "kernels/profiler/profile_text.h"
 #include "sim/apps/rl/rl/rl_work.h"
+#include "sim/base/answer/plain_answer.h"
 #include "sim/base/input_guard.h"
 #include "sim/base/output/output_path.h"
 #include "sim/base/plain_text.h"
@@ -23,6 +26,7 @@
 #include "sim/stepcast.h"
 #include "tools/cli/capture/profile_record.h"
 #include "tools/cli/commands.h"
+#include "tools/cli/common/answer.h"
 #include "tools/cli/common/modes.h"
 #include "tools/cli/common/progress.h"
 #include "tools/cli/common/scenario_arguments.h"
@@ -211,11 +215,26 @@ void raise_if_broken(const ProfileArguments& arguments, const ProfileRun& run) {
   throw Error(ErrorKind::kLiveRank, run.broken + kept);
 }
 
-std::string use_text(const ProfileUse& use) {
-  std::string text;
-  for (const Note& assumption : use.assumptions) text += wrap_text(assumption.text, 0);
-  text += profile_command_text(use.predict_command);
-  return text.empty() ? text : "\n" + text;
+Answer profile_answer(const ProfileTarget& target, const ProfileRun& run,
+                      const FittedProfile& fitted, const ProfileUse& use, const Library& library) {
+  const Device& device = target.device();
+  const Figures speeds = speed_figures(device, run.timed, library);
+  const Figures figures = {
+      profile_run_figures(device, run, fitted),
+      speeds,
+      {"predict_command", when(!use.predict_command.empty(), use.predict_command)},
+      noted(target.notes()),
+      noted(use.assumptions)};
+  std::string ending;
+  for (const Note& assumption : use.assumptions) ending += wrap_text(assumption.text, 0);
+  ending += profile_command_text(use.predict_command);
+  const std::string text =
+      fmt::format("{}\n{}{}{}", speeds_table(speeds), profile_table(device, run, fitted),
+                  ending.empty() ? "" : "\n", ending);
+  return {.schema = "stepcast.profile/2",
+          .figures = figures,
+          .document = verbatim_document("Profile of " + device.name, text, use.assumptions),
+          .csv_rows = [figures] { return rows_of_lists(figures); }};
 }
 
 /// Replaces the JSON text of a job in `command` by its shorter arguments.
@@ -266,7 +285,7 @@ int measure(ProfileArguments arguments, const Options& options) {
   if (StopOnSignal::flag() && run.timed.empty() && run.broken.empty())
     throw Error(ErrorKind::kIo, "interrupted by " + StopOnSignal::name() +
                                     " before the first kernel was timed; no profile is written");
-  for (const Note& note : target->notes()) std::fprintf(stderr, "%s\n", note.text.c_str());
+  for (const Note& note : target->notes()) print_note(note, NoteLayout::kOneLine);
   require_usable(run, target->notes());
   if (earlier && arguments.again) {
     keep_earlier_points(*earlier, arguments.points_within, run);
@@ -312,9 +331,8 @@ int measure(ProfileArguments arguments, const Options& options) {
     not_written = std::current_exception();
     use.predict_command.clear();
   }
-  print(arguments.json ? profile_json(device, run, fitted, use)
-                       : speeds_table(device, run.timed, library) + "\n" +
-                             profile_table(device, run, fitted) + use_text(use));
+  print_answer(profile_answer(*target, run, fitted, use, library), arguments,
+               {.is_long_work = true, .is_whole = true});
   if (not_written) std::rethrow_exception(not_written);
   raise_if_broken(arguments, run);
   return 0;
@@ -323,9 +341,8 @@ int measure(ProfileArguments arguments, const Options& options) {
 int overlap(const ProfileArguments& arguments) {
   const StopOnSignal guard;
   Progress progress("pairs");
-  return measure_overlap_command(arguments.overlapping, arguments.gpu_choice,
-                                 {.output = arguments.output, .json = arguments.json},
-                                 timing_options(arguments, 60, progress));
+  return measure_overlap_command(arguments.overlapping, arguments.gpu_choice, arguments.output,
+                                 arguments, timing_options(arguments, 60, progress));
 }
 
 /// Returns the arguments that give `predict` the job of this command line, without a profile.
@@ -337,7 +354,9 @@ std::vector<std::string> typed_job_words(const ProfileArguments& arguments,
   else if (!arguments.job.sets("topology"))
     words = {"--topology", "cpu-2"};
   for (const Option& option : options.all()) {
-    if (!option.given || option.group.empty() || option.names == "--profile") continue;
+    if (!option.given || option.group.empty() || option.group == kOutputGroup ||
+        option.names == "--profile")
+      continue;
     if (option.is_flag()) words.push_back(option.long_name());
     for (const std::string& value : option.typed)
       words.insert(words.end(), {option.long_name(), value});
@@ -494,7 +513,9 @@ void add_profile(Options& options, std::function<int()>& run) {
       .with_default_shown()
       .excludes(to)
       .excludes(overlap);
-  options.add("--json", arguments->json, "print JSON instead of the table").excludes(to);
+  arguments->declare_format(options);
+  for (Option& option : options.all())
+    if (option.group == kOutputGroup) option.excludes(to);
   arguments->job.declare_job(options);
   arguments->job.declare_plan(options);
   options.introduce("",

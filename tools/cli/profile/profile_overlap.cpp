@@ -1,11 +1,11 @@
 #include "tools/cli/profile/profile_overlap.h"
 
-#include <cstdio>
 #include <map>
 #include <set>
 
 #include "kernels/gpu_profiler/opened_gpu.h"
 #include "kernels/gpu_profiler/overlap_bench.h"
+#include "sim/base/answer/plain_answer.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/named_by.h"
 #include "sim/base/output/output_path.h"
@@ -52,46 +52,39 @@ std::string slowdowns(const StackProfile& stack, const TransferChannels& channel
       stack.p2p_sms);
 }
 
-void write_rate(JsonWriter& json, const char* key, const RateBeside& beside) {
-  json.key(key);
-  if (beside.rate <= 0) return json.null();
-  json.begin_object(JsonWriter::Layout::kOneLine);
-  json.member("rate", beside.rate);
-  json.member("disagreement", beside.disagreement);
-  json.end_object();
+Figures overlap_figures(const OverlapFigure& figure) {
+  const auto rate = [](const RateBeside& beside) -> Datum {
+    if (beside.rate <= 0) return nullptr;
+    return Figures{{"rate", beside.rate}, {"disagreement", beside.disagreement}};
+  };
+  return {{"neighbour", to_text(figure.neighbour)},
+          {"product", rate(figure.product)},
+          {"memory_bound", rate(figure.memory_bound)},
+          {"bandwidth_bytes_per_s", figure.bandwidth}};
 }
 
-/// `stack` is null where the run has no slowdowns.
-std::string document(const OverlapRun& run, const GpuFacts& gpu, const StackProfile* stack,
-                     const TransferChannels& channels) {
-  JsonWriter json;
-  json.begin_object();
-  json.member("gpu", gpu.name);
-  json.member("sms", gpu.num_sms);
-  json.member("product", to_text(run.product));
-  json.member("product_alone_s", run.product_alone);
-  json.member("memory_bound", to_text(run.memory_bound));
-  json.member("memory_bound_alone_s", run.memory_bound_alone);
-  json.key("beside");
-  json.begin_array();
-  for (const OverlapFigure& figure : run.figures) {
-    json.begin_object();
-    json.member("neighbour", to_text(figure.neighbour));
-    write_rate(json, "product", figure.product);
-    write_rate(json, "memory_bound", figure.memory_bound);
-    json.member("bandwidth_bytes_per_s", figure.bandwidth);
-    json.end_object();
-  }
-  json.end_array();
-  json.member("channels", channels.collective);
-  json.member("p2p_channels", channels.message);
-  if (stack != nullptr) {
-    json.member("collective_sms", stack->collective_sms);
-    json.member("collective_memory_share", stack->collective_memory_share);
-    json.member("p2p_sms", stack->p2p_sms);
-  }
-  json.end_object();
-  return json.text();
+/// `stack` is null if the run has no slowdowns.
+Answer overlap_answer(const OverlapRun& run, const GpuFacts& gpu, const StackProfile* stack,
+                      const TransferChannels& channels) {
+  Figures figures = {{"gpu", gpu.name},
+                     {"sms", gpu.num_sms},
+                     {"product", to_text(run.product)},
+                     {"product_alone_s", run.product_alone},
+                     {"memory_bound", to_text(run.memory_bound)},
+                     {"memory_bound_alone_s", run.memory_bound_alone},
+                     {"beside", list_of(run.figures, overlap_figures)},
+                     {"channels", channels.collective},
+                     {"p2p_channels", channels.message},
+                     noted(run.notes)};
+  if (stack != nullptr)
+    figures.add({{"collective_sms", stack->collective_sms},
+                 {"collective_memory_share", stack->collective_memory_share},
+                 {"p2p_sms", stack->p2p_sms}});
+  const std::string text = table(run, gpu) + (stack != nullptr ? slowdowns(*stack, channels) : "");
+  return {.schema = "stepcast.overlap/2",
+          .figures = figures,
+          .rows = "beside",
+          .document = verbatim_document("Overlap on " + gpu.name, text)};
 }
 
 constexpr const char* kOverlapSource = ", slowdowns measured by stepcast profile --overlap on ";
@@ -129,12 +122,13 @@ void write_stack(const OverlapArguments& arguments, const std::string& output, S
 }  // namespace
 
 int measure_overlap_command(const OverlapArguments& arguments, const GpuChoice& choice,
-                            const OverlapOutput& output, const TimingOptions& options) {
-  if (!output.output.empty() && arguments.stack.empty())
+                            const std::string& output, const FormatArguments& formats,
+                            const TimingOptions& options) {
+  if (!output.empty() && arguments.stack.empty())
     throw Error(ErrorKind::kUsage,
                 "--overlap -o FILE writes a stack: use --stack to name the software stack profile "
                 "to which the measured slowdowns are added");
-  require_replaceable(output.output, "costs", {kOverlapSource});
+  require_replaceable(output, "costs", {kOverlapSource});
   const Library library = find_library();
   StackProfile stack;
   if (!arguments.stack.empty())
@@ -143,20 +137,21 @@ int measure_overlap_command(const OverlapArguments& arguments, const GpuChoice& 
   const GpuFacts& facts = gpu.device().facts();
   const OverlapRun run =
       measure_overlap(gpu.device(), gpu.watch(), gpu.time(), sms_of(arguments.channels), options);
-  for (const Note& note : run.notes) std::fprintf(stderr, "%s\n", note.text.c_str());
-  // What was measured is printed, whatever becomes of the rest.
-  if (!output.json) print(table(run, facts));
+  for (const Note& note : run.notes) print_note(note, NoteLayout::kOneLine);
+  const auto print_run = [&](const StackProfile* slowed) {
+    print_answer(overlap_answer(run, facts, slowed, arguments.channels), formats,
+                 {.is_long_work = true, .is_whole = true});
+  };
   try {
     if (!run.broken.empty()) throw Error(ErrorKind::kLiveRank, run.broken);
     for (const std::string& line : set_slowdowns(run, facts.num_sms, arguments.channels, stack))
-      std::fprintf(stderr, "%s\n", line.c_str());
+      print_note(warning_note("bounded_slowdown", line), NoteLayout::kOneLine);
   } catch (const Error&) {
-    if (output.json) print(document(run, facts, nullptr, arguments.channels));
+    print_run(nullptr);  // The measurements are printed even if they give no slowdowns.
     throw;
   }
-  print(output.json ? document(run, facts, &stack, arguments.channels)
-                    : slowdowns(stack, arguments.channels));
-  if (!output.output.empty()) write_stack(arguments, output.output, stack, facts, library);
+  print_run(&stack);
+  if (!output.empty()) write_stack(arguments, output, stack, facts, library);
   return 0;
 }
 

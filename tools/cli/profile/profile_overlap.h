@@ -5,6 +5,7 @@
 
 #include "kernels/gpu_profiler/overlap_bench.h"
 #include "kernels/profiler/timing.h"
+#include "tools/cli/common/answer.h"
 #include "tools/cli/profile/profile_targets.h"
 
 namespace stepcast::cli {
@@ -15,13 +16,10 @@ struct OverlapArguments {
   TransferChannels channels{.collective = 16, .message = 4};
 };
 
-struct OverlapOutput {
-  std::string output;  ///< a stack file; empty: none
-  bool json = false;
-};
-
-/// Prints the rates, and the slowdowns of a stack for so many channels; writes the stack with them.
+/// Prints the rates, and the slowdowns of a stack for so many channels; writes the stack with them
+/// to `output`, unless that is empty.
 int measure_overlap_command(const OverlapArguments& arguments, const GpuChoice& choice,
-                            const OverlapOutput& output, const TimingOptions& options);
+                            const std::string& output, const FormatArguments& formats,
+                            const TimingOptions& options);
 
 }  // namespace stepcast::cli

@@ -1,9 +1,16 @@
 #include "tools/cli/results/live_report.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <cmath>
 
-#include "sim/base/json_writer.h"
+#include "sim/apps/html/drawing/chart.h"
+#include "sim/apps/html/pages/document_page.h"
+#include "sim/apps/html/pages/run_chart.h"
+#include "sim/apps/judge/verdict/assessment_report.h"
+#include "sim/base/answer/plain_answer.h"
+#include "sim/base/document/document.h"
 #include "sim/base/numerics/statistics.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
@@ -11,10 +18,11 @@
 #include "sim/base/text/text_wrap.h"
 #include "sim/plan/step_flops.h"
 #include "tools/cli/results/live_measurement.h"
-#include "tools/cli/results/live_verdict.h"
 
 namespace stepcast {
 namespace {
+
+constexpr const char* kNotMeasurableCode = "not_measurable";
 
 /// The model's FLOPs of a step in the time that it took.
 struct Utilization {
@@ -50,15 +58,15 @@ std::string utilization_line(const LiveRun& run) {
                  to_text(run.peak.rate).c_str(), run.peak.of.c_str());
 }
 
-void write_utilization(JsonWriter& json, const LiveRun& run) {
+Figures utilization_figures(const LiveRun& run) {
   const std::optional<Utilization> found = utilization_of(run);
-  if (!found) return;
-  json.member("model_flops_per_step", found->model_flops.value());
-  json.member("model_flops_per_s", found->rate().value());
-  if (run.peak.rate.value() <= 0) return json.member("peak_unknown", run.peak.unknown);
-  json.member("peak_of", run.peak.of);
-  json.member("peak_flops_per_s", run.peak.rate.value());
-  json.member("model_flops_utilization", found->rate() / run.peak.rate);
+  if (!found) return {};
+  Figures figures = {{"model_flops_per_step", found->model_flops},
+                     {"model_flops_per_s", found->rate()}};
+  if (run.peak.rate.value() <= 0) return figures.add("peak_unknown", run.peak.unknown);
+  return figures.add({{"peak_of", run.peak.of},
+                      {"peak_flops_per_s", run.peak.rate},
+                      {"model_flops_utilization", found->rate() / run.peak.rate}});
 }
 
 bool equal(const ComparedMemory& memory) { return memory.predicted == memory.measured; }
@@ -99,21 +107,6 @@ std::string evaluations_table(const LiveRun& run) {
   return text;
 }
 
-void write_evaluations(JsonWriter& json, const LiveRun& run) {
-  if (evaluations_of(run).empty()) return;
-  json.key("evaluations");
-  json.begin_array();
-  for (const EvaluationRecord& evaluation : evaluations_of(run)) {
-    json.begin_object(JsonWriter::Layout::kOneLine);
-    json.member("step", evaluation.step);
-    json.key("loss");
-    std::isfinite(evaluation.loss) ? json.value(evaluation.loss) : json.null();
-    json.member("lowers_rate", evaluation.lowered);
-    json.end_object();
-  }
-  json.end_array();
-}
-
 std::string memory_lines(const std::vector<ComparedMemory>& memory) {
   std::string text;
   for (const ComparedMemory& rank : memory)
@@ -123,17 +116,26 @@ std::string memory_lines(const std::vector<ComparedMemory>& memory) {
   return text;
 }
 
-std::string parts_table(const std::string& title, const std::vector<ComparedPart>& parts) {
-  if (parts.empty()) return {};
-  std::string text =
-      printed("%12s %12s %10s  %s\n", "simulated", "measured", "error", title.c_str());
+Figures compared_part_figures(const ComparedPart& part) {
+  const bool has_both = part.predicted > Seconds(0) && part.measured > Seconds(0);
+  return {{"name", part.name},
+          {"predicted_s", part.predicted},
+          {"measured_s", part.measured},
+          {"error", has_both ? Datum(part.error()) : nullptr}};
+}
+
+void add_compared_parts(Document& document, const char* title,
+                        const std::vector<ComparedPart>& parts) {
+  if (parts.empty()) return;
+  Table table{.columns = {number_column("simulated", 12), number_column("measured", 11),
+                          number_column("error", 9), text_column(title)},
+              .indent = 0};
   for (const ComparedPart& part : parts) {
-    const bool both = part.predicted > Seconds(0) && part.measured > Seconds(0);
-    text += printed(
-        "%12s %12s %10s  %s\n", to_text(part.predicted).c_str(), to_text(part.measured).c_str(),
-        both ? printed("%+.1f %%", 100 * part.error()).c_str() : "-", part.name.c_str());
+    const std::optional<double> error = compared_part_figures(part).at("error").number();
+    table.add({to_text(part.predicted), to_text(part.measured),
+               error ? printed("%+.1f %%", 100 * *error) : "-", part.name});
   }
-  return text;
+  document.table(std::move(table));
 }
 
 /// "12.0 ms, 8.1 % of the step".
@@ -166,95 +168,190 @@ std::string step_lines(const LiveComparison& comparison) {
   return text;
 }
 
-std::string comparison_table(const LiveRun& run) {
+void add_live_comparison(Document& document, const LiveRun& run) {
   const LiveComparison& comparison = *run.comparison;
-  std::string text;
   if (!run.first_attempt.empty())
-    text = "second attempt; the first was not measurable: " + run.first_attempt + "\n";
-  if (run.was_too_busy()) return text;  // The headline gives the reason.
-  if (!comparison.not_measurable.empty())
-    return text + "not measurable now: " + comparison.not_measurable + "\n";
-  text += step_lines(comparison);
-  text += parts_table("kernels by phase", comparison.parts.phases);
-  text += parts_table("kernels by class", comparison.parts.classes);
-  text += parts_table("communication and waiting", comparison.parts.exposed);
-  text += parts_table("most of the difference", comparison.parts.worst);
-  return text;
+    document.verbatim("second attempt; the first was not measurable: " + run.first_attempt + "\n");
+  if (run.was_too_busy()) return;  // The verdict gives the reason.
+  if (!run.is_compared())
+    return document.verbatim("not measurable now: " + comparison.not_measurable + "\n");
+  document.verbatim(step_lines(comparison));
+  add_compared_parts(document, "kernels by phase", comparison.parts.phases);
+  add_compared_parts(document, "kernels by class", comparison.parts.classes);
+  add_compared_parts(document, "communication and waiting", comparison.parts.exposed);
+  add_compared_parts(document, "most of the difference", comparison.parts.worst);
 }
 
-void write_parts(JsonWriter& json, const char* name, const std::vector<ComparedPart>& parts) {
-  json.key(name);
-  json.begin_array();
-  for (const ComparedPart& part : parts) {
-    json.begin_object(JsonWriter::Layout::kOneLine);
-    json.member("name", part.name);
-    json.member("predicted_s", part.predicted.value());
-    json.member("measured_s", part.measured.value());
-    json.end_object();
-  }
-  json.end_array();
-}
-
-void write_step_kinds(JsonWriter& json, const std::vector<ComparedStepKind>& kinds) {
-  if (kinds.empty()) return;
-  json.key("step_kinds");
-  json.begin_array();
-  for (const ComparedStepKind& kind : kinds) {
-    json.begin_object(JsonWriter::Layout::kOneLine);
-    json.member("step", kind.step);
-    json.member("times", kind.times);
-    json.member("predicted_s", kind.predicted.value());
-    json.member("measured_s", kind.measured.value());
-    json.end_object();
-  }
-  json.end_array();
-}
-
-void write_comparison(JsonWriter& json, const LiveRun& run) {
+Figures live_comparison_figures(const LiveRun& run) {
   const LiveComparison& comparison = *run.comparison;
-  json.key("comparison");
-  json.begin_object();
-  json.member("attempts", run.first_attempt.empty() ? 1 : 2);
-  if (!run.first_attempt.empty()) json.member("first_attempt_reason", run.first_attempt);
-  json.member("measurable", comparison.not_measurable.empty());
-  if (comparison.not_measurable.empty()) {
-    json.member("rounds", comparison.rounds_used);
-    json.member("predicted_step_time_s", comparison.predicted.value());
-    json.member("predicted_step_time_warm_s", comparison.predicted_warm.value());
-    json.member("predicted_step_time_cold_s", comparison.predicted_cold.value());
-    json.member("measured_step_time_s", comparison.measured.value());
-    json.member("measured_step_time_q10_s", comparison.measured_q10.value());
-    json.member("measured_step_time_q90_s", comparison.measured_q90.value());
-    json.member("error", comparison.error);
-    if (const auto& bubble = comparison.parts.bubble) {
-      json.member("predicted_bubble_s", bubble->predicted.value());
-      json.member("measured_bubble_s", bubble->measured.value());
-    }
-    write_step_kinds(json, comparison.kinds);
-    write_parts(json, "phases", comparison.parts.phases);
-    write_parts(json, "classes", comparison.parts.classes);
-    write_parts(json, "exposed", comparison.parts.exposed);
-    write_parts(json, "worst", comparison.parts.worst);
-  } else {
-    json.member("reason", comparison.not_measurable);
-  }
-  json.member("steps", comparison.steps);
-  json.member("disturbed_steps", comparison.disturbed);
-  json.member("ranks_per_core", comparison.ranks_per_core);
-  json.end_object();
+  Figures figures = {{"attempts", run.first_attempt.empty() ? 1 : 2},
+                     {"first_attempt_reason", unless_empty(run.first_attempt)},
+                     {"measurable", run.is_compared()},
+                     {"reason", unless_empty(comparison.not_measurable)},
+                     {"steps", comparison.steps},
+                     {"disturbed_steps", comparison.disturbed},
+                     {"ranks_per_core", comparison.ranks_per_core}};
+  if (!run.is_compared())
+    return {figures, noted({warning_note(kNotMeasurableCode, comparison.not_measurable)})};
+  const auto of_kind = [](const ComparedStepKind& kind) {
+    return Figures{{"step", kind.step},
+                   {"times", kind.times},
+                   {"predicted_s", kind.predicted},
+                   {"measured_s", kind.measured}};
+  };
+  const auto& bubble = comparison.parts.bubble;
+  return figures.add(
+      {{"rounds", comparison.rounds_used},
+       {"predicted_step_time_s", comparison.predicted},
+       {"predicted_step_time_warm_s", comparison.predicted_warm},
+       {"predicted_step_time_cold_s", comparison.predicted_cold},
+       {"measured_step_time_s", comparison.measured},
+       {"measured_step_time_q10_s", comparison.measured_q10},
+       {"measured_step_time_q90_s", comparison.measured_q90},
+       {"error", comparison.error},
+       {"predicted_bubble_s", bubble ? bubble->predicted : Datum()},
+       {"measured_bubble_s", bubble ? bubble->measured : Datum()},
+       {"step_kinds", when(!comparison.kinds.empty(), list_of(comparison.kinds, of_kind))},
+       {"phases", list_of(comparison.parts.phases, compared_part_figures)},
+       {"classes", list_of(comparison.parts.classes, compared_part_figures)},
+       {"exposed", list_of(comparison.parts.exposed, compared_part_figures)},
+       {"worst", list_of(comparison.parts.worst, compared_part_figures)}});
 }
 
-void write_memory(JsonWriter& json, const std::vector<ComparedMemory>& memory) {
-  json.key("memory");
-  json.begin_array();
-  for (const ComparedMemory& rank : memory) {
-    json.begin_object(JsonWriter::Layout::kOneLine);
-    json.member("name", rank.name);
-    json.member("predicted_peak_bytes", rank.predicted.value());
-    json.member("measured_peak_bytes", rank.measured.value());
-    json.end_object();
+Figures timed_step_figures(const LiveStepTimes& times) {
+  if (times.timed == 0) return {};
+  return {{"step_time_median_s", median(times.seconds)},
+          {"step_time_q10_s", percentile(times.seconds, 0.1)},
+          {"step_time_q90_s", percentile(times.seconds, 0.9)},
+          {"timed_steps", times.timed},
+          {"disturbed_steps", times.disturbed}};
+}
+
+/// Adds a line for the rank that waits least for the others, and one for the rank that waits most.
+void add_extreme_ranks(LabeledLines& lines, const std::vector<RankTimeSplit>& ranks) {
+  if (ranks.empty()) return;
+  const auto add = [&](const char* label, auto rank) {
+    lines.emplace_back(label, "rank " + std::to_string(rank - ranks.begin()) + ": " +
+                                  to_text(rank->compute) + " compute, " +
+                                  to_text(rank->communication) + " communication and waiting, " +
+                                  to_text(rank->data_wait) + " data");
+  };
+  const auto [slowest, fastest] = std::ranges::minmax_element(
+      ranks, std::ranges::greater(),
+      [](const RankTimeSplit& rank) { return rank.compute + rank.data_wait; });
+  add(ranks.size() > 1 ? "slowest" : "split", slowest);
+  if (ranks.size() > 1) add("fastest", fastest);
+}
+
+/// Returns warnings if the ranks did not have the devices to themselves as the topology says.
+std::vector<Note> sharing_warnings(const LiveRun& run) {
+  std::vector<Note> warnings;
+  const std::vector<RankRecords>& ranks = run.outcome.ranks;
+  const std::int32_t sharing = std::ranges::max_element(ranks, {}, &RankRecords::sharing)->sharing;
+  if (const std::int64_t stated = run.scenario.topology.ranks_per_gpu; sharing > stated)
+    warnings.push_back(warning_note(
+        "shared_device",
+        fmt::format(
+            "{} ranks shared a device, but the prediction is for topology.ranks_per_gpu = {}",
+            sharing, stated)));
+  const LiveStepTimes times = live_step_times(run);
+  if (2 * times.disturbed > times.timed)
+    warnings.push_back(warning_note(
+        "disturbed_steps", fmt::format("other programs used a rank's core in {} of {} steps",
+                                       times.disturbed, times.timed)));
+  return warnings;
+}
+
+Figures live_verdict_figures(const LiveRun& run) {
+  if (run.assessments.empty()) return {{"no_verdict", run.no_verdict}};
+  const auto of_rank = [](const RankTimeSplit& rank) {
+    return Figures{{"compute_s", rank.compute},
+                   {"communication_s", rank.communication},
+                   {"data_s", rank.data_wait}};
+  };
+  return {assessment_figures(run.assessments),
+          {"rank_times", list_of(run.assessments.front().run->split.ranks, of_rank)},
+          noted(sharing_warnings(run))};
+}
+
+Figures live_figures(const LiveRun& run) {
+  const auto of_evaluation = [](const EvaluationRecord& one) {
+    return Figures{
+        {"step", one.step}, {"loss", finite_or_null(one.loss)}, {"lowers_rate", one.lowered}};
+  };
+  const auto of_rank = [](const ComparedMemory& rank) {
+    return Figures{{"name", rank.name},
+                   {"predicted_peak_bytes", rank.predicted},
+                   {"measured_peak_bytes", rank.measured}};
+  };
+  const std::vector<EvaluationRecord>& evaluations = evaluations_of(run);
+  return {{"scenario", run.scenario.name},
+          {"ranks", run.job.ranks.size()},
+          {"device", run.device},
+          {"exchange", unless_empty(run.exchange)},
+          {"complete", run.outcome.failure.empty()},
+          {"failure", unless_empty(run.outcome.failure)},
+          noted(run.assumptions),
+          live_verdict_figures(run),
+          {"losses", list_of(run.outcome.losses(run.job), finite_or_null)},
+          {"first_step", when(first_step(run) > 1, first_step(run))},
+          {"evaluations", when(!evaluations.empty(), list_of(evaluations, of_evaluation))},
+          timed_step_figures(live_step_times(run)),
+          utilization_figures(run),
+          {"memory", list_of(run.memory, of_rank)},
+          {"comparison", run.comparison ? live_comparison_figures(run) : Datum()}};
+}
+
+Document live_document(const LiveRun& run, Detail detail) {
+  Document document = live_verdict_document(run, detail);
+  document.explains(kNotMeasurableCode);
+  document.place_warnings();
+  document.gap();
+  document.page_heading(run.scenario.name + ", trained live");
+  document.figure("losses");
+  std::string log = fmt::format("{}: {} on {}, {}\n", run.scenario.name,
+                                counted(std::ssize(run.job.ranks), "rank"), run.device,
+                                to_text(run.scenario.plan));
+  for (const Note& assumption : run.assumptions) {
+    log += wrap_text(assumption.text, 0);
+    document.explains(assumption.code);
   }
-  json.end_array();
+  document.verbatim(log + steps_log(run, run.comparison ? 8 : 20) + evaluations_table(run));
+  std::string text;
+  if (run.comparison) {
+    add_live_comparison(document, run);
+  } else if (const LiveStepTimes times = live_step_times(run); times.timed > 0) {
+    text += printed("step time: median %s (q10 %s, q90 %s), %zu of %zu steps disturbed%s\n",
+                    to_text(Seconds(median(times.seconds))).c_str(),
+                    to_text(Seconds(percentile(times.seconds, 0.1))).c_str(),
+                    to_text(Seconds(percentile(times.seconds, 0.9))).c_str(), times.disturbed,
+                    times.timed, times.seconds.size() < times.timed ? " and omitted" : "");
+  } else if (run.outcome.failure.empty()) {
+    text +=
+        printed("step time: none measured, since the first %d steps warm up; increase --steps\n",
+                static_cast<int>(kWarmUpSteps));
+  }
+  text += utilization_line(run);
+  text += memory_lines(run.memory);
+  if (!run.outcome.failure.empty()) text += "incomplete: the run ended early\n";
+  document.verbatim(std::move(text));
+  if (document.shows(Detail::kPage)) document.paragraph(run.outcome.failure);
+  return document;
+}
+
+void add_loss_chart(Page& page, const LiveRun& run) {
+  const std::vector<double> losses = run.outcome.losses(run.job);
+  Curve curve{.name = "loss", .points = {}};
+  for (std::size_t step = 0; step < losses.size(); ++step)
+    if (std::isfinite(losses[step]))
+      curve.points.emplace_back(static_cast<double>(first_step(run)) + static_cast<double>(step),
+                                losses[step]);
+  if (curve.points.size() < 2) return;
+  const std::string range = fmt::format("from {:.4f} at first to {:.4f} at last",
+                                        curve.points.front().second, curve.points.back().second);
+  page.picture(chart_svg("loss by step",
+                         {{.x_label = "step", .y_label = "loss", .curves = {std::move(curve)}}}),
+               range);
 }
 
 }  // namespace
@@ -282,70 +379,40 @@ std::int64_t first_step(const LiveRun& run) {
   return ranks.empty() || ranks.front().steps.empty() ? 1 : ranks.front().steps.front().step;
 }
 
-std::string live_table(const LiveRun& run) {
-  std::string text = to_text(live_verdict_document(run, Detail::kUsual)) + "\n";
-  text += printed("%s: %s on %s, %s\n", run.scenario.name.c_str(),
-                  counted(std::ssize(run.job.ranks), "rank").c_str(), run.device.c_str(),
-                  to_text(run.scenario.plan).c_str());
-  for (const Note& assumption : run.assumptions) text += wrap_text(assumption.text, 0);
-  text += steps_log(run, run.comparison ? 8 : 20);
-  text += evaluations_table(run);
-  if (run.comparison) {
-    text += comparison_table(run);
-  } else if (const LiveStepTimes times = live_step_times(run); times.timed > 0) {
-    text += printed("step time: median %s (q10 %s, q90 %s), %zu of %zu steps disturbed%s\n",
-                    to_text(Seconds(median(times.seconds))).c_str(),
-                    to_text(Seconds(percentile(times.seconds, 0.1))).c_str(),
-                    to_text(Seconds(percentile(times.seconds, 0.9))).c_str(), times.disturbed,
-                    times.timed, times.seconds.size() < times.timed ? " and omitted" : "");
-  } else if (run.outcome.failure.empty()) {
-    text +=
-        printed("step time: none measured, since the first %d steps warm up; increase --steps\n",
-                static_cast<int>(kWarmUpSteps));
+Document live_verdict_document(const LiveRun& run, Detail detail) {
+  // A check has a result even on a busy machine, and that result must head the answer.
+  if (run.assessments.empty() || (run.was_too_busy() && !run.assessments.front().judgement)) {
+    Document document(detail);
+    document.title(run.was_too_busy() ? "Not measurable: " + run.comparison->not_measurable + "."
+                                      : "No verdict: " + run.no_verdict + ".");
+    return document;
   }
-  text += utilization_line(run);
-  text += memory_lines(run.memory);
-  if (!run.outcome.failure.empty()) text += "incomplete: the run ended early\n";
-  return text;
+  LabeledLines lines;
+  if (run.was_too_busy()) lines.emplace_back("warning", run.comparison->not_measurable);
+  if (run.is_compared())
+    lines.emplace_back("simulated",
+                       fmt::format("{} (error {:+.1f} %) from the kernel times of this run; the "
+                                   "prediction uses the device profile {}",
+                                   to_text(run.comparison->predicted), 100 * run.comparison->error,
+                                   run.scenario.device_profile.name));
+  add_extreme_ranks(lines, run.assessments.front().run->split.ranks);
+  const std::vector<Note> warnings = sharing_warnings(run);
+  for (const Note& warning : warnings) lines.emplace_back("warning", warning.text);
+  Document document = verdict_document(run.assessments, detail, lines);
+  for (const Note& warning : warnings) document.explains(warning.code);
+  return document;
 }
 
-std::string live_json(const LiveRun& run) {
-  const std::vector<double> losses = run.outcome.losses(run.job);
-  JsonWriter json;
-  json.begin_object();
-  json.member("schema", "stepcast.live/1");
-  json.member("scenario", run.scenario.name);
-  json.member("ranks", run.job.ranks.size());
-  json.member("device", run.device);
-  if (!run.exchange.empty()) json.member("exchange", run.exchange);
-  if (!run.assumptions.empty()) {
-    json.key("assumptions");
-    json.begin_array();
-    for (const Note& assumption : run.assumptions) json.value(assumption.text);
-    json.end_array();
-  }
-  json.member("complete", run.outcome.failure.empty());
-  if (!run.outcome.failure.empty()) json.member("failure", run.outcome.failure);
-  write_live_verdict(json, run);
-  json.key("losses");
-  json.begin_array(JsonWriter::Layout::kOneLine);
-  // A loss that is no number ends a run; JSON has no word for it.
-  for (const double loss : losses) std::isfinite(loss) ? json.value(loss) : json.null();
-  json.end_array();
-  if (first_step(run) > 1) json.member("first_step", first_step(run));
-  write_evaluations(json, run);
-  if (const LiveStepTimes times = live_step_times(run); times.timed > 0) {
-    json.member("step_time_median_s", median(times.seconds));
-    json.member("step_time_q10_s", percentile(times.seconds, 0.1));
-    json.member("step_time_q90_s", percentile(times.seconds, 0.9));
-    json.member("timed_steps", times.timed);
-    json.member("disturbed_steps", times.disturbed);
-  }
-  write_utilization(json, run);
-  write_memory(json, run.memory);
-  if (run.comparison) write_comparison(json, run);
-  json.end_object();
-  return json.text();
+Answer live_answer(const LiveRun& run) {
+  const auto add_steps = [&](Page& page) {
+    add_run_chart(page, *run.assessments.front().run, run.assessments.front().history);
+  };
+  const Charts charts = {{"steps", add_steps},
+                         {"losses", [&](Page& page) { add_loss_chart(page, run); }}};
+  return {.schema = "stepcast.live/2",
+          .figures = live_figures(run),
+          .document = [&](Detail detail) { return live_document(run, detail); },
+          .page = [charts](const Document& text) { return document_page(text, charts); }};
 }
 
 }  // namespace stepcast

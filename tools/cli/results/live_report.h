@@ -1,4 +1,4 @@
-// Formats the results of `stepcast live` as a text table or as JSON.
+// The results of `stepcast live`, and its answer.
 #pragma once
 
 #include <optional>
@@ -7,6 +7,7 @@
 #include "kernels/runtime/compare/comparison.h"
 #include "kernels/runtime/training/run_events.h"
 #include "sim/apps/judge/verdict/assessment.h"
+#include "sim/base/answer/answer.h"
 #include "sim/base/messages/note.h"
 #include "tools/cli/results/live_peak.h"
 
@@ -50,8 +51,11 @@ LiveStepTimes live_step_times(const LiveRun& run);
 /// Returns the number of the run's first step, which is 1 unless training was resumed.
 std::int64_t first_step(const LiveRun& run);
 
-std::string live_table(const LiveRun& run);
-/// Returns the run as JSON. Keys end in their unit; tools/manual/live-training.md lists them.
-std::string live_json(const LiveRun& run);
+/// Returns the verdict and the likely causes, or only a title that says why there is no verdict. A
+/// page has a placeholder for the chart "steps".
+Document live_verdict_document(const LiveRun& run, Detail detail);
+
+/// Returns the answer, whose keys tools/manual/live-training.md lists. `run` must outlive it.
+Answer live_answer(const LiveRun& run);
 
 }  // namespace stepcast

@@ -1,30 +1,19 @@
 #include "tools/cli/results/method_curves.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <cmath>
 
 #include "sim/apps/html/drawing/chart.h"
-#include "sim/base/csv/csv_line.h"
-#include "sim/base/json_list.h"
-#include "sim/base/printed.h"
-#include "sim/base/quantity_text.h"
+#include "sim/apps/html/pages/document_page.h"
+#include "sim/base/answer/plain_answer.h"
 
 namespace stepcast {
 namespace {
 
 std::int64_t smoothing_window(const MethodCurve& curve) {
   return std::max<std::int64_t>(1, std::ssize(curve.losses) / 20);
-}
-
-/// Returns `text` as a quoted CSV cell.
-std::string quoted(const std::string& text) {
-  std::string out = "\"";
-  for (const char c : text) out += c == '"' ? std::string("\"\"") : std::string(1, c);
-  return out + "\"";
-}
-
-void write_loss(JsonWriter& json, double loss) {
-  std::isfinite(loss) ? json.value(loss) : json.null();
 }
 
 ChartPanel panel_of(const MethodCurves& curves, const std::string& x_label,
@@ -37,6 +26,61 @@ ChartPanel panel_of(const MethodCurves& curves, const std::string& x_label,
                                 smoothed_loss(method, static_cast<std::int64_t>(i) + 1));
   }
   return panel;
+}
+
+Figures method_figures(const MethodCurve& curve, double common) {
+  const std::int64_t steps = steps_to(curve, common);
+  const double sent = curve.sent.back() / static_cast<double>(curve.sent.size());
+  return {{"name", curve.name},
+          {"measured_last_loss", finite_or_null(smoothed_loss(curve, std::ssize(curve.losses)))},
+          {"measured_steps_to_common_loss", steps},
+          {"measured_sent_per_step_bytes", Bytes(static_cast<std::int64_t>(sent))},
+          {"expected_step_time_s", curve.step},
+          curve.prediction,
+          {"predicted_time_to_common_loss_s", curve.step * static_cast<double>(steps)},
+          {"measured_losses", list_of(curve.losses, finite_or_null)},
+          {"measured_sent_bytes_per_rank", curve.sent},
+          row_name(curve.name)};
+}
+
+Document methods_document(const MethodCurves& curves, const std::vector<Figures>& rows,
+                          Detail detail) {
+  const double common = common_loss(curves);
+  const std::string target = fmt::format("to {:.4g}", common);
+  const auto line = [](const auto&... cells) {
+    return fmt::format("{:24} {:>10} {:>10} {:>12} | {:>12} {:>12}\n", cells...);
+  };
+  std::string text = fmt::format("# {}\nmeasured:  {}\nsimulated: {}\n\n", curves.name,
+                                 curves.measured_on, curves.predicted_for);
+  text += line("", "measured", "measured", "measured", "simulated", "simulated");
+  text += line("method", "last loss", target, "sent/step", "step", target);
+  for (const Figures& row : rows)
+    text +=
+        line(row.name, fmt::format("{:.4f}", row.at("measured_last_loss").number().value_or(NAN)),
+             row.at("measured_steps_to_common_loss").text() + " steps",
+             row.at("measured_sent_per_step_bytes").text(), row.at("expected_step_time_s").text(),
+             row.at("predicted_time_to_common_loss_s").text());
+  text += fmt::format(
+      "\nLosses are means over {} steps; all methods reach {:.4g}. They are the small model's "
+      "losses: the "
+      "simulation\npredicts step times on the cluster, not how the large model would converge.\n",
+      smoothing_window(curves.methods.front()), common);
+  Document document = verbatim_document(curves.name, text)(detail);
+  document.figure("losses");
+  return document;
+}
+
+std::vector<Figures> method_step_rows(const MethodCurves& curves) {
+  std::vector<Figures> rows;
+  for (const MethodCurve& curve : curves.methods)
+    for (std::size_t i = 0; i < curve.losses.size(); ++i)
+      rows.push_back({{"method", curve.name},
+                      {"step", i + 1},
+                      {"measured_loss", finite_or_null(curve.losses[i])},
+                      {"measured_bytes_sent_per_rank", curve.sent[i]},
+                      {"predicted_s", curve.step * static_cast<double>(i + 1)},
+                      row_name(curve.name)});
+  return rows;
 }
 
 }  // namespace
@@ -65,73 +109,27 @@ std::int64_t steps_to(const MethodCurve& curve, double loss) {
   return 0;
 }
 
-std::string methods_table(const MethodCurves& curves) {
+Answer methods_answer(const MethodCurves& curves) {
   const double common = common_loss(curves);
-  std::string text = "# " + curves.name + "\nmeasured:  " + curves.measured_on +
-                     "\nsimulated: " + curves.predicted_for + "\n\n";
-  text += printed("%-24s %10s %10s %12s | %12s %12s\n", "", "measured", "measured", "measured",
-                  "simulated", "simulated");
-  text += printed("%-24s %10s %10s %12s | %12s %12s\n", "method", "last loss",
-                  printed("to %.4g", common).c_str(), "sent/step", "step",
-                  printed("to %.4g", common).c_str());
-  for (const MethodCurve& curve : curves.methods) {
-    const std::int64_t steps = steps_to(curve, common);
-    const double sent = curve.sent.back() / static_cast<double>(curve.sent.size());
-    text += printed("%-24s %10.4f %10s %12s | %12s %12s\n", curve.name.c_str(),
-                    smoothed_loss(curve, std::ssize(curve.losses)),
-                    printed("%lld steps", static_cast<long long>(steps)).c_str(),
-                    to_text(Bytes(static_cast<std::int64_t>(sent))).c_str(),
-                    to_text(curve.step).c_str(),
-                    to_text(curve.step * static_cast<double>(steps)).c_str());
-  }
-  return text + printed(
-                    "\nLosses are means over %lld steps; all methods reach %.4g. They are the "
-                    "small model's losses: the simulation\npredicts step times on the cluster, not "
-                    "how the large model would converge.\n",
-                    static_cast<long long>(smoothing_window(curves.methods.front())), common);
-}
-
-std::string methods_json(const MethodCurves& curves) {
-  const double common = common_loss(curves);
-  JsonWriter json;
-  json.begin_object();
-  json.member("schema", "stepcast.methods/1");
-  json.member("name", curves.name);
-  json.member("measured_on", curves.measured_on);
-  json.member("predicted_for", curves.predicted_for);
-  json.key("common_loss");
-  write_loss(json, common);
-  json.key("methods");
-  json.begin_array();
-  for (const MethodCurve& curve : curves.methods) {
-    json.begin_object();
-    json.member("name", curve.name);
-    json.member("measured_steps_to_common_loss", steps_to(curve, common));
-    json.member("predicted_step_time_s", curve.step.value());
-    json.member("predicted_step_time_low_s", curve.step_low.value());
-    json.member("predicted_step_time_high_s", curve.step_high.value());
-    json.member("predicted_time_to_common_loss_s",
-                (curve.step * static_cast<double>(steps_to(curve, common))).value());
-    json.key("measured_losses");
-    json.begin_array(JsonWriter::Layout::kOneLine);
-    for (const double loss : curve.losses) write_loss(json, loss);
-    json.end_array();
-    write_list(json, "measured_sent_bytes_per_rank", curve.sent);
-    json.end_object();
-  }
-  json.end_array();
-  json.end_object();
-  return json.text();
-}
-
-std::string methods_csv(const MethodCurves& curves) {
-  std::string text = "method,step,measured_loss,measured_bytes_sent_per_rank,predicted_s\n";
-  for (const MethodCurve& curve : curves.methods)
-    for (std::size_t i = 0; i < curve.losses.size(); ++i)
-      text += quoted(without_formula(curve.name)) +
-              printed(",%zu,%.9g,%.12g,%.9g\n", i + 1, curve.losses[i], curve.sent[i],
-                      curve.step.value() * static_cast<double>(i + 1));
-  return text;
+  const std::vector<Figures> rows = list_of(
+      curves.methods, [&](const MethodCurve& curve) { return method_figures(curve, common); });
+  const auto add_losses = [&](Page& page) {
+    for (const ChartPanel& panel : methods_panels(curves))
+      page.picture(chart_svg(curves.name, {panel}), "loss of each method by " + panel.x_label);
+  };
+  return {
+      .schema = "stepcast.methods/2",
+      .figures = {{"name", curves.name},
+                  {"measured_on", curves.measured_on},
+                  {"predicted_for", curves.predicted_for},
+                  {"common_loss", finite_or_null(common)},
+                  {"methods", rows}},
+      .document = [&curves, rows](Detail detail) { return methods_document(curves, rows, detail); },
+      .page =
+          [=](const Document& text) {
+            return document_page(text, {{"losses", add_losses}});
+          },
+      .csv_rows = [&] { return method_step_rows(curves); }};
 }
 
 std::vector<ChartPanel> methods_panels(const MethodCurves& curves) {

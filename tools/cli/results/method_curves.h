@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "sim/apps/html/drawing/chart.h"
+#include "sim/base/answer/answer.h"
 #include "sim/base/quantity.h"
 
 namespace stepcast {
@@ -17,8 +18,8 @@ struct MethodCurve {
   std::string name;
   std::vector<double> losses;  ///< measured training loss of each step
   std::vector<double> sent;    ///< cumulative bytes sent per rank, by step (mean over ranks)
-  /// Predicted step time on the cluster, and the bounds of its 90 % interval.
-  Seconds step, step_low, step_high;
+  Seconds step;                ///< the expected step time on the cluster
+  Figures prediction = {};     ///< the figures and notes of that prediction
 };
 
 struct MethodCurves {
@@ -39,11 +40,8 @@ double common_loss(const MethodCurves& curves);
 /// Returns the first training step at which the loss curve reaches `loss`, or 0 if it never does.
 std::int64_t steps_to(const MethodCurve& curve, double loss);
 
-std::string methods_table(const MethodCurves& curves);
-std::string methods_json(const MethodCurves& curves);
-/// Returns the loss curves of the compared training methods as CSV, with the columns
-/// "method,step,measured_loss,measured_bytes_sent_per_rank,predicted_s".
-std::string methods_csv(const MethodCurves& curves);
+/// Returns the answer, whose CSV has every step of every method. `curves` must outlive it.
+Answer methods_answer(const MethodCurves& curves);
 /// Returns the chart panels that compare training methods: the loss plotted against steps, against
 /// bytes sent, and against predicted time.
 std::vector<ChartPanel> methods_panels(const MethodCurves& curves);

@@ -8,7 +8,7 @@
 #include <set>
 #include <utility>
 
-#include "sim/base/json_writer.h"
+#include "sim/base/answer/plain_answer.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
 #include "sim/model/optimizers.h"
@@ -69,6 +69,34 @@ std::vector<const LiveTrial*> in_order(const std::vector<LiveTrial>& trials) {
   return order;
 }
 
+std::string trials_table(const TrialSearch& search, const std::vector<LiveTrial>& trials,
+                         const std::string& device) {
+  std::set<std::int64_t> lengths;
+  std::size_t width = 6;
+  for (const LiveTrial& trial : trials) {
+    width = std::max(width, tuned_text(search.fields, trial.values).size());
+    for (const TrialLosses::Behind& behind : trial.losses.rungs) lengths.insert(behind.steps);
+  }
+  const int column = static_cast<int>(width);
+  std::string text =
+      trials.front().scenario.name + ", trained on " + device + ", seed " +
+      std::to_string(search.seed) +
+      "\nlosses on held-out data, after as many tokens as the given number of scenario steps\n\n" +
+      printed("  %-*s", column, "trial");
+  for (const std::int64_t steps : lengths) text += printed(" %11s", counted(steps, "step").c_str());
+  text += "\n";
+  for (const LiveTrial* const trial : in_order(trials)) {
+    std::string line = printed("  %-*s", column, tuned_text(search.fields, trial->values).c_str());
+    std::map<std::int64_t, double> losses;
+    for (const TrialLosses::Behind& behind : trial->losses.rungs)
+      losses[behind.steps] = behind.loss;
+    for (const std::int64_t steps : lengths)
+      line += printed(" %11s", losses.contains(steps) ? loss_text(losses[steps]).c_str() : "");
+    text += line.substr(0, line.find_last_not_of(' ') + 1) + "\n";
+  }
+  return text + "\n  best: " + tuned_text(search.fields, best_of(trials).values) + "\n";
+}
+
 }  // namespace
 
 std::vector<LiveTrial> run_trials(const TrialSearch& search, const Library& library,
@@ -116,67 +144,27 @@ const LiveTrial& best_of(const std::vector<LiveTrial>& trials) {
   return trials[best_trial(losses)];
 }
 
-std::string trials_table(const TrialSearch& search, const std::vector<LiveTrial>& trials,
-                         const std::string& device) {
-  std::set<std::int64_t> lengths;
-  std::size_t width = 6;
+Answer trials_answer(const TrialSearch& search, const std::vector<LiveTrial>& trials,
+                     const std::string& device) {
+  std::vector<Figures> listed, rounds;
   for (const LiveTrial& trial : trials) {
-    width = std::max(width, tuned_text(search.fields, trial.values).size());
-    for (const TrialLosses::Behind& behind : trial.losses.rungs) lengths.insert(behind.steps);
-  }
-  const int column = static_cast<int>(width);
-  std::string text =
-      trials.front().scenario.name + ", trained on " + device + ", seed " +
-      std::to_string(search.seed) +
-      "\nlosses on held-out data, after as many tokens as the given number of scenario steps\n\n" +
-      printed("  %-*s", column, "trial");
-  for (const std::int64_t steps : lengths) text += printed(" %11s", counted(steps, "step").c_str());
-  text += "\n";
-  for (const LiveTrial* const trial : in_order(trials)) {
-    std::string line = printed("  %-*s", column, tuned_text(search.fields, trial->values).c_str());
-    std::map<std::int64_t, double> losses;
-    for (const TrialLosses::Behind& behind : trial->losses.rungs)
-      losses[behind.steps] = behind.loss;
-    for (const std::int64_t steps : lengths)
-      line += printed(" %11s", losses.contains(steps) ? loss_text(losses[steps]).c_str() : "");
-    text += line.substr(0, line.find_last_not_of(' ') + 1) + "\n";
-  }
-  return text + "\n  best: " + tuned_text(search.fields, best_of(trials).values) + "\n";
-}
-
-std::string trials_json(const TrialSearch& search, const std::vector<LiveTrial>& trials,
-                        const std::string& device) {
-  JsonWriter json;
-  json.begin_object();
-  json.member("schema", "stepcast.live_tuning/1");
-  json.member("scenario", search.scenario);
-  json.member("measured_on", device);
-  json.member("seed", search.seed);
-  json.key("trials");
-  json.begin_array();
-  for (const LiveTrial& trial : trials) {
-    json.begin_object();
-    json.key("values");
-    json.begin_object(JsonWriter::Layout::kOneLine);
+    Figures values;
     for (std::size_t f = 0; f < search.fields.size(); ++f)
-      json.member(search.fields[f].name, trial.values[f]);
-    json.end_object();
-    json.key("losses");
-    json.begin_array();
-    for (const TrialLosses::Behind& behind : trial.losses.rungs) {
-      json.begin_object(JsonWriter::Layout::kOneLine);
-      json.member("steps", behind.steps);
-      json.key("loss");
-      std::isfinite(behind.loss) ? json.value(behind.loss) : json.null();
-      json.end_object();
-    }
-    json.end_array();
-    json.end_object();
+      values.add(search.fields[f].name, trial.values[f]);
+    const auto losses = list_of(trial.losses.rungs, [](const TrialLosses::Behind& round) {
+      return Figures{{"steps", round.steps}, {"loss", finite_or_null(round.loss)}};
+    });
+    listed.push_back({{"values", values}, {"losses", losses}});
+    for (const Figures& loss : losses) rounds.push_back({{"values", values}, loss});
   }
-  json.end_array();
-  json.member("best", &best_of(trials) - trials.data());
-  json.end_object();
-  return json.text();
+  return {.schema = "stepcast.live_tuning/2",
+          .figures = {{"scenario", search.scenario},
+                      {"measured_on", device},
+                      {"seed", search.seed},
+                      {"trials", listed},
+                      {"best", &best_of(trials) - trials.data()}},
+          .document = verbatim_document("Live trials", trials_table(search, trials, device)),
+          .csv_rows = [rounds] { return rounds; }};
 }
 
 }  // namespace stepcast

@@ -1,5 +1,5 @@
-// Hyperparameter search by successive halving. Decides how long each trial trains, and formats the
-// losses as a table or JSON. The caller does the training.
+// Hyperparameter search by successive halving. Decides how long each trial trains, and reports the
+// losses. The caller does the training.
 #pragma once
 
 #include <cstdint>
@@ -9,6 +9,7 @@
 
 #include "kernels/runtime/training/halving.h"
 #include "sim/apps/choose/study/tuned_fields.h"
+#include "sim/base/answer/answer.h"
 #include "sim/scenario/scenario.h"
 
 namespace stepcast {
@@ -45,11 +46,9 @@ std::vector<LiveTrial> run_trials(const TrialSearch& search, const Library& libr
 /// longest.
 const LiveTrial& best_of(const std::vector<LiveTrial>& trials);
 
-/// Formats the hyperparameter trials and their losses as a text table. `device` is the name of the
-/// device that they were trained on.
-std::string trials_table(const TrialSearch& search, const std::vector<LiveTrial>& trials,
-                         const std::string& device);
-std::string trials_json(const TrialSearch& search, const std::vector<LiveTrial>& trials,
-                        const std::string& device);
+/// Returns the answer, whose CSV has a row for each round of each trial. `device` is the name of
+/// the device that they were trained on.
+Answer trials_answer(const TrialSearch& search, const std::vector<LiveTrial>& trials,
+                     const std::string& device);
 
 }  // namespace stepcast

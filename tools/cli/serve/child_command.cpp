@@ -18,11 +18,10 @@
 #include <thread>
 #include <utility>
 
+#include "sim/base/answer/plain_answer.h"
 #include "sim/base/copy_json.h"
 #include "sim/base/error.h"
 #include "sim/base/file_io.h"
-#include "sim/base/json_list.h"
-#include "sim/base/messages/message_json.h"
 #include "sim/base/plain_text.h"
 
 namespace stepcast::cli {
@@ -47,22 +46,13 @@ JsonValue response_of_ended(int status) {
       message += " In a terminal, it is not limited to " + std::to_string(kMaxCpuSeconds) +
                  " CPU seconds.";
   }
-  JsonWriter json;
-  json.begin_object();
-  json.member("exit_code", exit_code);
-  json.member("output", "");
-  json.member("message", message);
-  write_members(json, {{"notes", std::vector<Datum>()}, {"problems", std::vector<Datum>()}});
-  json.end_object();
-  return parse_json(json.text(), "response").root();
-}
-
-std::string worker_request(const std::vector<std::string>& arguments) {
-  JsonWriter json(JsonWriter::Layout::kOneLine);
-  json.begin_object();
-  write_list(json, "arguments", arguments);
-  json.end_object();
-  return json.text();
+  const std::vector<Datum> none;
+  const Figures response = {{"exit_code", exit_code},
+                            {"output", ""},
+                            {"message", message},
+                            {"notes", none},
+                            {"problems", none}};
+  return parse_json(json_text(response), "response").root();
 }
 
 }  // namespace
@@ -94,7 +84,7 @@ void ChildCommand::start(const std::vector<std::string>& arguments, bool has_for
   // matter which of them runs first.
   ::setpgid(child, child);
   process_ = child;
-  if (child > 0) return send(worker_request(arguments));
+  if (child > 0) return send(json_line(Figures{{"arguments", arguments}}));
   ::prctl(PR_SET_PDEATHSIG, SIGKILL);
   // Set the soft CPU limit below the hard limit, so that the process gets SIGXCPU before SIGKILL.
   // The server uses SIGXCPU to recognize that the limit was reached.

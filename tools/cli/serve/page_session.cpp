@@ -5,10 +5,10 @@
 #include <functional>
 
 #include "sim/apps/interop/exporters/job_script.h"
+#include "sim/base/answer/plain_answer.h"
 #include "sim/base/copy_json.h"
 #include "sim/base/file_io.h"
 #include "sim/base/fingerprint.h"
-#include "sim/base/json_list.h"
 #include "sim/base/output/output_path.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
@@ -83,42 +83,36 @@ std::string name_to_paste(const std::filesystem::path& name, const std::string& 
 
 std::string PageSession::respond(const std::string& request) {
   ++requests_;
-  JsonWriter response(JsonWriter::Layout::kOneLine);
-  response.begin_object();
   try {
     collect_finished_jobs();
     Problems problems;
     Fields fields(parse_json(request, "request").root(), problems);
-    const std::string name = fields.text("do");
-    const auto* const action = std::ranges::find(kPageActions, name, &PageAction::name);
-    if (action != std::end(kPageActions)) {
-      start(*action, fields, response);
-    } else if (name == "poll" || name == "cancel") {
-      report(name == "cancel", fields, response);
-    } else if (name == "repair") {
-      repair(fields, response);
-    } else if (name == "reprice") {
-      reprice(fields, response);
-    } else if (name == "upload") {
-      upload(fields);
-    } else if (name == "model") {
-      response.member("description", named_model(fields.text("name"), library_).description);
-    } else if (name == "topology") {
-      response.member("description", named_cluster_text(fields.text("name"), library_));
-    } else if (name == "price") {
-      response.member("price", quoted_price(fields.text("name"), fields.text("quote")));
-    } else if (name == "setup") {
-      response.member("scenario",
-                      served_.name.starts_with('{') ? "from the command line" : served_.name);
-      write_page_menus(response, library_);
-    } else {
-      throw Error(ErrorKind::kInput, "\"" + name + "\" cannot be run from the browser");
-    }
+    return json_line(response_to(fields));
   } catch (const Error& error) {
-    response.member("error", uploads_.without_folders(error.what()));
+    return json_line(Figures{{"error", uploads_.without_folders(error.what())}});
   }
-  response.end_object();
-  return response.text();
+}
+
+Figures PageSession::response_to(Fields& request) {
+  const std::string name = request.text("do");
+  const auto* const action = std::ranges::find(kPageActions, name, &PageAction::name);
+  if (action != std::end(kPageActions)) return start(*action, request);
+  if (name == "poll" || name == "cancel") return report(name == "cancel", request);
+  if (name == "repair") return repair(request);
+  if (name == "reprice") return reprice(request);
+  if (name == "model")
+    return {{"description", named_model(request.text("name"), library_).description}};
+  if (name == "topology")
+    return {{"description", named_cluster_text(request.text("name"), library_)}};
+  if (name == "price")
+    return {{"price", quoted_price(request.text("name"), request.text("quote"))}};
+  if (name == "setup")
+    return {{"scenario", served_.name.starts_with('{') ? "from the command line" : served_.name},
+            page_menus(library_)};
+  if (name != "upload")
+    throw Error(ErrorKind::kInput, "\"" + name + "\" cannot be run from the browser");
+  upload(request);
+  return {};
 }
 
 void PageSession::upload(Fields& request) {
@@ -182,7 +176,7 @@ bool PageSession::save_row(std::int64_t number, std::int64_t row, ChildCommand& 
   return true;
 }
 
-void PageSession::start(const PageAction& action, Fields& request, JsonWriter& response) {
+Figures PageSession::start(const PageAction& action, Fields& request) {
   auto child = std::make_unique<ChildCommand>();
   PageCommandLine line;
   line.add_words(split_at(action.words, " "));
@@ -210,11 +204,10 @@ void PageSession::start(const PageAction& action, Fields& request, JsonWriter& r
   if (!row || !save_row(searched, number_of<std::int64_t>(json_or_text(*row)).value_or(0), *child))
     child->start(line.arguments, has_form);
   jobs_[requests_] = {&action, std::move(child), shown_file, requests_};
-  response.member("job", requests_);
-  response.member("command", line.preparation + line.text);
+  return {{"job", requests_}, {"command", line.preparation + line.text}};
 }
 
-void PageSession::report(bool cancels, Fields& request, JsonWriter& response) {
+Figures PageSession::report(bool cancels, Fields& request) {
   const std::int64_t number = request.integer("job");
   request.finish();
   request.problems().raise_if_any();
@@ -224,23 +217,23 @@ void PageSession::report(bool cancels, Fields& request, JsonWriter& response) {
     child.cancel();
     collect_finished_jobs();
   }
-  if (!found.is_finished) return response.member("progress", child.messages().progress);
-  copy_members_for_page(*child.response(), child, response);
-  const auto add = [&](const char* key, std::string text) {
-    response.member(key, uploads_.without_folders(child.without_folder(std::move(text))));
+  if (!found.is_finished) return {{"progress", child.messages().progress}};
+  const auto shown = [&](std::string text) {
+    return uploads_.without_folders(child.without_folder(std::move(text)));
   };
-  add("messages", child.messages().text);
-  add("report", child.read("report.html"));
+  Figures response = {for_page(*child.response(), child),
+                      {"messages", shown(child.messages().text)},
+                      {"report", shown(child.read("report.html"))}};
   const char* const file = found.action->saves_to;
-  if (file == nullptr) return;
+  if (file == nullptr) return response;
   const std::string scenario = child.read(file);
-  add("scenario", scenario);
-  if (!scenario.empty())
-    response.member("has_script",
-                    LaunchArguments().can_export({{Draft(child.path(file), library_)}, library_}));
+  response.add("scenario", shown(scenario));
+  if (scenario.empty()) return response;
+  return response.add(
+      "has_script", LaunchArguments().can_export({{Draft(child.path(file), library_)}, library_}));
 }
 
-void PageSession::repair(Fields& request, JsonWriter& response) {
+Figures PageSession::repair(Fields& request) {
   const std::int64_t number = request.integer("job");
   const auto fields = request.required_child("fields", "an object");
   // `fields` holds plan edits sent by the browser. Call page_arguments() only for its validation,
@@ -255,56 +248,34 @@ void PageSession::repair(Fields& request, JsonWriter& response) {
                                .value_or("null")});
   const PageJob& first = job_with_scenario(number);
   const EditedPlan repaired = edit_plan(first.child->path(first.action->saves_to), edits, library_);
-  response.key("followed");
-  response.begin_object();
-  for (const auto& [path, value] : repaired.followed) response.member(path, value);
-  response.end_object();
-  if (repaired.dp > 0) response.member("dp", std::to_string(repaired.dp));
-  write_list(response, "idle_fields", repaired.idle_fields);
+  Figures followed;
+  for (const auto& [path, value] : repaired.followed) followed.add(path, value);
+  return {{"followed", followed},
+          {"dp", when(repaired.dp > 0, std::to_string(repaired.dp))},
+          {"idle_fields", repaired.idle_fields}};
 }
 
-void PageSession::reprice(Fields& request, JsonWriter& response) {
+Figures PageSession::reprice(Fields& request) {
   const std::int64_t number = request.integer("job");
   const auto prices = request.required_child("prices", "an object");
   request.finish();
   request.problems().raise_if_any();
-  JsonWriter line(JsonWriter::Layout::kOneLine);
-  line.begin_object();
-  line.key("prices");
-  copy_json(line, *prices);
-  line.end_object();
   ChildCommand& child = *job(number).child;
-  const std::optional<JsonValue> answer = child.ask(line.text());
-  if (!answer) return;
+  const std::optional<JsonValue> answer = child.ask(json_line(Figures{{"prices", *prices}}));
+  if (!answer) return {};
   if (answer->member("exit_code")->as_integer() != 0)
     throw Error(ErrorKind::kInput, *answer->member("message")->as_string());
-  copy_members_for_page(parse_json(*answer->member("output")->as_string(), "output").root(), child,
-                        response);
+  return {for_page(parse_json(*answer->member("output")->as_string(), "output").root(), child)};
 }
 
-void PageSession::copy_members_for_page(const JsonValue& object, const ChildCommand& child,
-                                        JsonWriter& response) const {
-  for (const std::string& key : object.keys()) {
-    response.key(key);
-    copy_for_page(*object.member(key), child, response);
-  }
-}
-
-void PageSession::copy_for_page(const JsonValue& value, const ChildCommand& child,
-                                JsonWriter& response) const {
-  if (value.is_string()) {
-    response.value(uploads_.without_folders(child.without_folder(*value.as_string())));
-  } else if (value.is_array()) {
-    response.begin_array();
-    for (const JsonValue& element : value.elements()) copy_for_page(element, child, response);
-    response.end_array();
-  } else if (value.is_object()) {
-    response.begin_object();
-    copy_members_for_page(value, child, response);
-    response.end_object();
-  } else {
-    copy_json(response, value);
-  }
+Datum PageSession::for_page(const JsonValue& value, const ChildCommand& child) const {
+  if (value.is_string()) return uploads_.without_folders(child.without_folder(*value.as_string()));
+  if (value.is_array())
+    return list_of(value.elements(), [&](const JsonValue& one) { return for_page(one, child); });
+  if (!value.is_object()) return value;
+  Figures members;
+  for (const std::string& key : value.keys()) members.add(key, for_page(*value.member(key), child));
+  return members;
 }
 
 PageSession::PageJob& PageSession::job(std::int64_t number) {

@@ -34,8 +34,8 @@
 #include <utility>
 #include <vector>
 
+#include "sim/base/answer/figures.h"
 #include "sim/base/json_fields.h"
-#include "sim/base/json_writer.h"
 #include "sim/scenario/scenario.h"
 #include "tools/cli/serve/child_command.h"
 #include "tools/cli/serve/uploads.h"
@@ -69,20 +69,18 @@ class PageSession {
     bool is_finished = false;
   };
 
-  void start(const PageAction& action, Fields& request, JsonWriter& response);
+  Figures response_to(Fields& request);
+  Figures start(const PageAction& action, Fields& request);
   /// Returns whether the waiting process of the search `number` has saved its `row` for `child`.
   bool save_row(std::int64_t number, std::int64_t row, ChildCommand& child);
   void add_scenario(Fields& request, const ChildCommand& child, PageCommandLine& line);
   void add_inputs(Fields& request, const ChildCommand& child, PageCommandLine& line);
   void upload(Fields& request);
-  void report(bool cancels, Fields& request, JsonWriter& response);
-  void repair(Fields& request, JsonWriter& response);
-  void reprice(Fields& request, JsonWriter& response);
-  /// Writes `value` to `response`, removing the paths of the server's temporary folders from all
-  /// strings.
-  void copy_for_page(const JsonValue& value, const ChildCommand& child, JsonWriter& response) const;
-  void copy_members_for_page(const JsonValue& object, const ChildCommand& child,
-                             JsonWriter& response) const;
+  Figures report(bool cancels, Fields& request);
+  Figures repair(Fields& request);
+  Figures reprice(Fields& request);
+  /// Returns `value` without the paths of the server's temporary folders in its strings.
+  Datum for_page(const JsonValue& value, const ChildCommand& child) const;
   PageJob& job(std::int64_t number);
   /// Returns the job `number`. Throws Error(kInput) unless it has finished and saved a scenario.
   const PageJob& job_with_scenario(std::int64_t number);

@@ -49,7 +49,4 @@ void add_run(const NcclTestsRun& run, const Topology& topology, CollectiveSample
 /// add_run() do, and kInput with the line of a row that can't be.
 void add_table(const std::string& file, const Topology& topology, CollectiveSamples& set);
 
-std::string to_table(const Calibration& calibration);
-std::string to_json(const Calibration& calibration);
-
 }  // namespace stepcast

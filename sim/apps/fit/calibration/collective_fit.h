@@ -39,8 +39,4 @@ bool is_fitted(CollectiveKind op);
 /// `leave_out`, each system is predicted by a fit to the others. A few seconds a fit.
 SharedFit fit_shared_profiles(const CollectiveSamples& set, bool leave_out);
 
-std::string to_table(const SharedFit& fit);
-/// Keys end in their unit; errors are fractions.
-std::string to_json(const SharedFit& fit);
-
 }  // namespace stepcast

@@ -30,7 +30,4 @@ struct OneSweepError {
 std::vector<OneSweepError> calibrate_on_one_sweep(const CollectiveSamples& set,
                                                   const SharedFit& others, const Library& library);
 
-std::string to_table(const std::vector<OneSweepError>& errors);
-std::string to_json(const std::vector<OneSweepError>& errors);
-
 }  // namespace stepcast

@@ -1,14 +1,14 @@
-// HTML page that compares two traces of one scenario.
+// The answer that compares two traces of one scenario, with the charts of its page.
 #pragma once
 
 #include <string>
 
+#include "sim/base/answer/answer.h"
 #include "sim/trace/compare_traces.h"
 
 namespace stepcast {
 
-/// Returns an HTML page that compares two traces. `a` and `b` are the display names of the traces.
-std::string compare_page(const std::string& a, const std::string& b,
-                         const TraceComparison& comparison);
+/// `a` and `b` are the display names of the traces. `comparison` must outlive the answer.
+Answer traces_answer(const std::string& a, const std::string& b, const TraceComparison& comparison);
 
 }  // namespace stepcast

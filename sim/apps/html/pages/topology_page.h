@@ -5,13 +5,12 @@
 
 #include "sim/base/document/document.h"
 #include "sim/topology/survey.h"
-#include "sim/topology/switchgear.h"
 #include "sim/topology/upkeep.h"
 
 namespace stepcast {
 
-/// `warnings` follows the picture.
-std::string topology_page(const NetworkSurvey& survey, const Switchgear& gear, const Upkeep& upkeep,
-                          const Document& warnings);
+/// Renders `document` below a drawing of the cluster. Its figure "cards" has the main figures.
+std::string topology_page(const Document& document, const NetworkSurvey& survey,
+                          const Upkeep& upkeep);
 
 }  // namespace stepcast
