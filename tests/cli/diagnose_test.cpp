@@ -96,7 +96,7 @@ TEST_F(Diagnose, PutsThePredictionBesideItWithTheLargestDifferenceFirst) {
   const JsonValue root = document({"traces", "--scenario", "run.json"});
   const ProgramRun predicted = run_program(
       {STEPCAST_BINARY, "predict", folder_.path("run.json"), "--json", "--ignore-memory"});
-  const double step = *parse_json(predicted.out, "").root().member("step_time_s")->as_number();
+  const double step = figure(parse_json(predicted.out, "").root(), "simulated", "step_time_s");
   EXPECT_EQ(figure(root, "predicted", "step_time_s"), step);
   double sum = 0, previous = HUGE_VAL;
   for (const JsonValue& part : root.member("differences")->elements()) {

@@ -1,6 +1,7 @@
 // validate and fit on two rows of the shipped ledger.
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <cmath>
 #include <sstream>
 
@@ -317,7 +318,9 @@ TEST_F(LedgerCommand, ColumnsThatDoNotCountAreNamed) {
                          ": column \"micro_batch\" is ignored, did you mean "
                          "\"micro_batch_size\"?\n" +
                          mine + ": column \"colour\" is ignored\n");
-  EXPECT_EQ(parse_json(ran.out, "stdout").root().member("notes")->elements().size(), 3u);
+  const auto notes = parse_json(ran.out, "stdout").root().member("coded_notes")->elements();
+  const auto code_of = [](const JsonValue& note) { return *note.member("code")->as_string(); };
+  EXPECT_EQ(std::ranges::count(notes, "ignored_column", code_of), 3);
   EXPECT_EQ(run({"validate", ledger_}).err, "");
 }
 

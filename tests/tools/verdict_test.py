@@ -263,6 +263,20 @@ class ExitCodes(Case):
                     check = json.loads(self.stepcast(line + " --json", code).stdout)["check"]
                     self.assertEqual((check["passed"], check["headline"][:len(opening)]), (code == 0, opening))
 
+    def test_a_table_names_the_row_that_has_a_warning(self) -> None:
+        for name, changes in (("fitted", {}), ("unfitted", {"topology": "mi300x-8x400", "stack": "torchtitan"})):
+            self.write(f"runs/{name}.json", {**JOB, **changes, "measured": {"step_time": "1 s"}})
+        answer = self.answer("validate runs --csv rows.csv")
+        (note,) = (note for note in answer["coded_notes"] if note["code"] == "stack_beyond_fit")
+        self.assertEqual((note["rows"], note["fields"]), (["unfitted"], {"stack": "torchtitan"}))
+        self.assertEqual([note["text"] in row["warnings"] for row in answer["results"]], [False, True])
+        lines = (self.folder / "rows.csv").read_text().splitlines()
+        self.assertEqual(["was fitted on" in line for line in lines[1:]], [False, True])
+        text = self.stepcast("validate runs --rows").stdout
+        self.assertRegex(text, 'warning +unfitted: stack "torchtitan" was fitted on')
+        for row in answer["results"]:
+            self.assertRegex(text, f"\n{row['id']} +1 s +{row['expected_s']:.4g} s .* {row['predicted_s']:.4g} s ")
+
     def test_two_readings_with_different_results_are_a_question(self) -> None:
         check = "validate job.json --measured loop.log --fail-if"
         # The job accumulates 4 microbatches, so a counter of those makes the step 4 times as long.

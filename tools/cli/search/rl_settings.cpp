@@ -1,6 +1,7 @@
 // The mode of `stepcast search` that finds the best settings for the inference engines and the
 // trainer of an RL job on one cluster.
 #include <algorithm>
+#include <utility>
 
 #include "sim/apps/html/pages/rl_page.h"
 #include "sim/apps/rl/rl/rl_report.h"
@@ -8,7 +9,6 @@
 #include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
 #include "tools/cli/commands.h"
-#include "tools/cli/common/answer.h"
 #include "tools/cli/common/progress.h"
 #include "tools/cli/search/arguments.h"
 
@@ -89,12 +89,7 @@ int search_rl_settings(const SearchArguments& arguments, const Library& library)
   });
   answer.figures.add({{"settings", settings}, rl_search_figures(choices)});
   answer.rows = "choices";
-  if (!arguments.json)
-    arguments.print_answer(document_of(answer, arguments.detail(), printed_notes()), row, workload);
-  if (arguments.json)
-    print_answer(answer, arguments);
-  else if (!arguments.page.empty())
-    write_output(arguments.page, answer.page(document_of(answer, Detail::kPage, printed_notes())));
+  arguments.print_answer(std::move(answer), row, workload);
   arguments.write_selected(workload.with(changes_to(choices[row].scenario)), launch);
   return 0;
 }

@@ -38,7 +38,7 @@ constexpr SearchMode kPlans = {
 constexpr SearchMode kRlSettings = {
     {.name = "an RL search on one cluster",
      .reads = {kScenarioFlags, kResult, kRlDegrees,
-               "--gpus --tokens --headroom --exhaustive --top"},
+               "--gpus --tokens --headroom --exhaustive --top --csv"},
      .advice = "remove it, or compare several clusters with --topologies"},
     search_rl_settings};
 constexpr SearchMode kClusters = {

@@ -56,10 +56,10 @@ Table split_parts_table(const Diagnosis& diagnosis) {
   return table;
 }
 
-void add_traced_ranks(Document& document, std::vector<StepSplit> ranks) {
+void add_traced_ranks(Document& document, std::vector<StepSplit> ranks, Detail detail) {
   const std::size_t count = ranks.size();
   if (count < 2) return;
-  if (count > kMaxRanksListed && !document.shows(Detail::kVerbose)) {
+  if (count > kMaxRanksListed && detail == Detail::kUsual) {
     std::ranges::stable_sort(ranks, {}, &StepSplit::compute);
     ranks.erase(ranks.begin() + kMaxRanksListed / 2, ranks.end() - kMaxRanksListed / 2);
   }
@@ -133,7 +133,8 @@ void add_traced_causes(Document& document, const Diagnosis& diagnosis) {
 
 Document diagnosis_document(const Diagnosis& diagnosis, Detail detail) {
   constexpr std::size_t kMargin = 5;
-  Document document(detail, kTextWidth, kMargin);
+  // A diagnosis is longer than a screen anyway, so it always has all its warnings.
+  Document document(std::max(detail, Detail::kVerbose), kTextWidth, kMargin);
   if (diagnosis.verdict) {
     document.title(diagnosis.judgement ? diagnosis.judgement->headline
                                        : verdict_headline(*diagnosis.verdict));
@@ -152,7 +153,7 @@ Document diagnosis_document(const Diagnosis& diagnosis, Detail detail) {
   document.gap();
   document.figure("step");
   document.table(split_parts_table(diagnosis));
-  add_traced_ranks(document, diagnosis.ranks);
+  add_traced_ranks(document, diagnosis.ranks, detail);
   add_traced_causes(document, diagnosis);
   if (!diagnosis.warnings.empty()) document.gap();
   return document;
