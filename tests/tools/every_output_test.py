@@ -56,14 +56,15 @@ FILE_OUTPUTS = {
     "predict job.json": OF_A_STEP + " --links --flows", "search job.json": OF_A_STEP, "predict ddp.json": "--output",
     "search job.json --tokens 1M --gpus 2 --offers quotes.csv": "--report --output --csv",
     "search job.json --vary nic_bandwidth=100Gb/s,400Gb/s": "--report --output --csv",
-    "search study.json --workers 1": "--csv --store", "explain job.json": "--report",
+    "search study.json --workers 1": "--csv --store", "explain job.json": "--report --csv",
     "import auto run.sh --topology cluster.json": "--output",
     "export simgrid-platform cluster.json --gpus 8": "--output",
     "export launch tune.json --checkpoint a/b --dataset data.jsonl": "--output",
     "prune model.json --layers 1": "--output", "topology cluster.json --gpus 16": "--svg --report --csv",
     "jobs jobs.json": "--trace", "replay step --topology cluster.json": "--report",
-    "diagnose kineto.json --scenario job.json": "--report --write-points --write-profile --write-stack",
-    "fit": "--template", FIT + "gemm_efficiency": "--output", "validate timed.json": "--report",
+    "diagnose kineto.json --scenario job.json": "--report --csv --write-points --write-profile --write-stack",
+    "fit": "--template", FIT + "gemm_efficiency": "--output --report --csv", "validate timed.json": "--report --csv",
+    "probe ddp.json --output probes": "--report --csv",
     "calibrate-network nccl.log --topology cluster.json --op all_reduce --gpus 16 --nodes 2":
         "--output --report --csv",
     "collective cluster.json --max 1K": "--report --csv", "check job.json": "--report --csv",
@@ -98,6 +99,7 @@ class FolderCase(unittest.TestCase):
         for record in ROOT.glob("tests/capture/records/ddp.*"):
             shutil.copy(record, self.folder)
         self.shell("$S predict job.json --trace trace.json && $S export chakra job.json -o step", check=True)
+        self.shell("$S probe ddp.json -o probes", check=True)  # Repeating it writes no file of this folder.
 
     def shell(self, line: str, **options: Any) -> Any:
         return subprocess.run(line, shell=True, cwd=self.folder, capture_output=True, text=True, errors="replace",
