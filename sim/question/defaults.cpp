@@ -175,7 +175,8 @@ class TrainingDefaults {
     const std::string optimizer = job_.get("training.optimizer").value_or("adam");
     const Traits& traits = stack_->traits;
     // A search chooses its plan for the weights that a job has without one.
-    const bool has_partial_zero = job_.count("plan.zero_stage", 3) != 3 && !has_complete_plan(job_);
+    const bool has_partial_zero = job_.count("plan.zero_stage", 3) != 3 &&
+                                  (!has_complete_plan(job_) || job_.names("plan.zero_stage"));
     return job_.get("training.precision").value_or("bf16") == "bf16" && traits.fsdp2 &&
            !traits.fsdp_keeps_layer_inputs && !has_partial_zero &&
            (optimizer.starts_with("adam") || optimizer == "sgd");

@@ -7,6 +7,7 @@
 #include "sim/apps/rl/rl/rl_offers.h"
 #include "sim/apps/rl/verl/verl_export.h"
 #include "sim/base/quantity_text.h"
+#include "sim/scenario/draft/rules.h"
 #include "sim/workload/recorded_step.h"
 
 namespace stepcast {
@@ -20,6 +21,7 @@ Workload Workload::with(const Changes& changes) const {
   Workload changed = *this;
   if (Draft(changes).is_given("plan")) changed.source_.reset("plan");
   changed.source_.set(changes);
+  add_implied_values(changed.source_);
   return changed;
 }
 

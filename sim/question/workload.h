@@ -42,8 +42,8 @@ class Workload {
   const ScenarioSource& source() const { return source_; }
   const Library& library() const { return *library_; }
 
-  /// Returns a copy of the workload with `changes` appended. If `changes` replace the plan, earlier
-  /// overrides of the plan are dropped.
+  /// Returns a copy of the workload with `changes` and the values that they imply. If `changes`
+  /// replace the plan, earlier overrides of the plan are dropped.
   Workload with(const Changes& changes) const;
 
   /// Returns a copy that can be loaded before a search has chosen its GPU count, which will be at

@@ -142,10 +142,11 @@ class OneScenario(QuestionCase):
                          {"rank": 8, "targets": "all_linear", "dropout": 0.05})
 
     def test_a_file_keeps_a_deviation_and_a_schedule_that_it_has_chosen(self) -> None:
-        for deviation, expected in ((70, 70), (150, 300)):
-            training = {**SHORT["training"], "lengths": {"mean": 300, "sd": deviation}}
+        for lengths, expected in (({"mean": 300, "sd": 70}, 70), ({"mean": 300, "sd": 150}, 300), ({"mean": 300}, 0),
+                                  ({"mean": 300.5, "sd": 0}, 0), ({"mean": 2048}, 300)):
+            training = {**SHORT["training"], "lengths": lengths}
             pathlib.Path("lengths.json").write_text(json.dumps({**SHORT, "training": training}))
-            self.assertEqual(self.saved("lengths.json --mean-length 600")["training"]["lengths"]["sd"], expected)
+            self.assertEqual(self.saved("lengths.json --mean-length 600")["training"]["lengths"].get("sd", 0), expected)
         self.assertEqual(self.saved("v.json --vpp 2 --mbs 1")["plan"]["schedule"], "zb_v")
 
     def test_a_varied_value_implies_what_a_given_one_does(self) -> None:
@@ -157,6 +158,20 @@ class OneScenario(QuestionCase):
                 assert step is not None
                 self.assertIn(step[0].removesuffix(" per step"),
                               self.worker.ask(shlex.split(f"tune {job} --vary {field}")))
+
+    def test_the_command_after_a_sweep_predicts_its_choice(self) -> None:
+        job = "--model gpt2-small --topology h100 --gpus 2"
+        for varied in ("--tp 1 --vary training.adapters.rank=8,16", "--pp 2 --vary plan.virtual_stages=2,3",
+                       "--tp 1 --vary training.lengths.mean=100,200"):
+            with self.subTest(varied):
+                text = self.worker.ask(shlex.split(f"tune {job} {varied}")).replace("\\\n", " ")
+                step, command = re.findall(r"([\d.]+ m?s per step).*Predict it: stepcast ([^\n]*)", text, re.S)[0]
+                self.assertIn(step, self.worker.ask(shlex.split(command)))
+
+    def test_a_zero_stage_beside_a_complete_plan_keeps_master_weights(self) -> None:
+        saved = self.saved("--model smollm2-135m --topology h100 --gpus 2 --samples 200 --zero-stage 2 "
+                           "--set 'plan={\"dp\": 2}'")
+        self.assertNotIn("master_weights", saved["training"])
 
 
 if __name__ == "__main__":

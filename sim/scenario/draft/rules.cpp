@@ -57,15 +57,18 @@ void imply_schedule(Draft& job) {
     job.assume("plan.schedule", "interleaved");
 }
 
-/// Gives a new mean length half of it as its standard deviation, as in the Orca Math data set. A
-/// deviation that the file states remains, unless it follows this rule itself.
+/// Gives a new mean length half of it as its standard deviation, as in the Orca Math data set. The
+/// deviation of the file's own mean remains, which is 0 if it is omitted, unless it follows this
+/// rule itself. A mean that fills the sequence does not count, since imports use it as a default.
 void imply_length_deviation(Draft& job) {
   const std::string mean = "training.lengths.mean", deviation = "training.lengths.sd";
   const std::int64_t given = job.is_given(mean) ? job.count(mean, 0) : 0;
   const std::int64_t stated = stated_integer(job, mean);
-  if (given > 0 && given != stated &&
-      (!job.stated(deviation) || stated_integer(job, deviation) == stated / 2))
-    job.assume(deviation, given / 2, "--length-sd");
+  const bool is_open = job.stated(deviation)
+                           ? stated > 0 && stated_integer(job, deviation) == stated / 2
+                           : !job.stated(mean) || job.stated(mean)->as_integer() ==
+                                                      stated_integer(job, "training.seq_len");
+  if (given > 0 && given != stated && is_open) job.assume(deviation, given / 2, "--length-sd");
 }
 
 /// Returns whether `change` does not affect how a step executes, as the run's length, its prices,

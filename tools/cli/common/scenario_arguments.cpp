@@ -257,9 +257,14 @@ Changes ScenarioArguments::settings_for(const Scenario& wanted, Changes settings
   ScenarioArguments changed = quietly().with(&Question::fits_plan, false);
   changed.question_.measured.clear();
   changed.question_.measured_as.clear();
+  const ScenarioArguments asked = changed;
   changed.question_.sets.insert(changed.question_.sets.end(), settings.begin(), settings.end());
   const Library library = find_library();
   try {
+    // Settings such as adapters would select another default stack.
+    if (const auto stack = asked.source(library).get("stack");
+        stack && changed.leaves_open("stack") && stack != changed.source(library).get("stack"))
+      changed.question_.sets.push_back(settings.emplace_back("stack=" + *stack));
     for (std::string& setting :
          settings_between(changed.source(library).load_open(library).scenario, wanted))
       if (!setting.starts_with("stack.") && std::ranges::count(settings, setting) == 0)
@@ -396,8 +401,8 @@ ScenarioSource ScenarioArguments::source(const Library& library, std::int64_t nu
 ScenarioSource ScenarioArguments::resolved(const Library& library, std::int64_t num_gpus,
                                            const Changes& of_cluster) const {
   // In a search, plan flags such as --tp influence the defaults, but are no plan of the user's.
-  // With
-  // --set and without a file, the user has a plan anyway, whose fields may depend on the flags.
+  // With --set and without a file, the user has a plan anyway, whose fields may depend on the
+  // flags.
   Draft flags = draft_of_flags();
   if (fixes_plan_ && !name().empty()) flags.reset_if(is_of_plan);
   flags.set(of_cluster);
