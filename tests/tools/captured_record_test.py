@@ -105,7 +105,7 @@ class Records(unittest.TestCase):
     def test_other_replica_counts_keep_each_batch(self) -> None:
         for name, gpus, plan in (("ddp", 64, "dp 64"), ("ddp", 2, "dp 2"), ("pp", 32, "pp 2, dp 16, sharded")):
             own, other = (self.json(f"predict in/{name}.json {flag}") for flag in ("", f"--gpus {gpus}"))
-            self.assertEqual(other["plan"], plan)
+            self.assertEqual(other["plan_text"], plan)
             self.assertEqual(other["global_batch_size"], own["global_batch_size"] * gpus // 8)
             self.assertIn("captured on 8 GPUs", other["warnings"][0])
 

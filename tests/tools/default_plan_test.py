@@ -76,7 +76,7 @@ class DefaultPlan(unittest.TestCase):
     def test_usual_settings_come_with_their_gap_and_the_settings_that_close_it(self) -> None:
         flags = "--model qwen3-1.7b --topology h100 --gpus 1 --lora --samples 50k --mean-length 600"
         usual = answer(f"predict {flags}")
-        self.assertIn("recompute full", usual["plan"])
+        self.assertIn("recompute full", usual["plan_text"])
         faster = usual["faster_plan"]
         best = answer(f"search {flags}")["plans"][0]["expected_step_time_s"]
         self.assertAlmostEqual(faster["speedup"] * best / usual["expected_step_time_s"], 1, delta=0.05)

@@ -55,7 +55,7 @@ class OneBill(unittest.TestCase):
     def figures(self, job: Any) -> Any:
         (self.folder / "job.json").write_text(json.dumps(job))
         result = self.answer("predict job.json")
-        return [result[key] for key in ("peak_memory_bytes", "device", "software", "step_time_s", "rent_per_step_usd")]
+        return [result[key] for key in ("peak_memory_bytes", "device", "software", "simulated", "rent_per_step_usd")]
 
     def test_nodes_that_a_job_does_not_use_change_nothing(self) -> None:
         job = self.job_on_sites("dgx2-v100-32g", "dgx-h100")
@@ -98,7 +98,7 @@ class OneBill(unittest.TestCase):
     def test_a_saved_row_keeps_its_allowance(self) -> None:
         rented = {"name": "rented", "like": "dgx-h100"}
         bare = self.purchase(rented, "--gpus 8 --setup-time 0 --allowance 0")
-        self.assertEqual(bare["allowance_s"], 0)
+        self.assertEqual(bare["run"]["allowance_s"], 0)
         stated = self.purchase(rented, "--gpus 8 --setup-time 0 --allowance 50%")
         self.assertAlmostEqual(stated["run"]["expected_cost_usd"] / bare["run"]["expected_cost_usd"], 1.5, 6)
         rent = self.answer("predict row.json")["run"]["rent_usd"]

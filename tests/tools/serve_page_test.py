@@ -265,14 +265,14 @@ class PageTest(ServerCase):
 
     def test_a_warning_is_shown_with_a_prediction_a_plan_search_a_purchase_and_a_script(self) -> None:
         self.begin()
-        job = "job=pretrain&model=smollm2-135m&stack=megatron-core&tokens=1B&seq-len=1k"
+        job = "job=pretrain&model=smollm2-135m&stack=torchtitan&tokens=1B&seq-len=1k"
         given = "cluster=given&topology=mi300x&gpus=1"
         for question, place in ((f"{given}&ask=predict", "#report"), (f"{given}&ask=search", "#report"),
                                 (f"{given}&ask=predict&view=launch", "#warnings"),
                                 ("cluster=find&vendor=amd&deadline=2d&ask=search", "#report")):
             with self.subTest(question):
                 self.visit(f"{self.origin}/#{job}&{question}")
-                self.assertIn('stack "megatron-core" was fitted', self.text(place))
+                self.assertIn('stack "torchtitan" was fitted', self.text(place))
 
     def test_a_served_plan_with_dp_is_edited_and_an_owned_cluster_has_a_cost(self) -> None:
         job = {"model": "gpt2-small", "topology": "dgx-h100", "stack": "megatron-core", "plan": {},
@@ -366,7 +366,7 @@ class PageTest(ServerCase):
         self.click("#search")
         answer = self.terminal_answer()
         first = answer["recommendation"]
-        self.assertEqual((first["setup_s"], answer["value_per_day_usd"]), (1800, 1000))
+        self.assertEqual((first["run"]["setup_s"], answer["value_per_day_usd"]), (1800, 1000))
         self.assertIn("--min-rental 2h", self.commands())
         self.assertEqual(self.page.terminal_text(), [])
         ends = self.in_report("h1, .cards, .saving, svg, thead", "String(node.getBoundingClientRect().bottom)")
