@@ -249,7 +249,8 @@ TEST(Pages, ASearchShowsEveryPlanThatItReports) {
   options.top = 3;
   const SearchResult result =
       search({load_open_scenario("gpt-22b-8xa100-selective", kLibrary)}, options);
-  const pugi::xml_document page = parsed(search_page(result, document_of(search_answer(result), Detail::kPage)));
+  const pugi::xml_document page =
+      parsed(search_page(result, document_of(search_answer(result), Detail::kPage)));
   std::size_t reported = result.own && result.own->found && result.own->found->report ? 1 : 0;
   for (const FoundPlan& found : result.plans) reported += found.report ? 1 : 0;
   EXPECT_EQ(page.select_nodes("(//tbody)[1]/tr").size(), reported);

@@ -86,7 +86,8 @@ TEST(NeedsTime, SkipsOnlyASimulationThatDecidesNothing) {
   open.scenario.model.num_layers = 8;
   const SearchResult compared = search({open}, {.effort = 0.2, .needs_time = false});
   EXPECT_FALSE(compared.unrivaled);
-  EXPECT_EQ(to_json(search_answer(compared)), to_json(search_answer(search({open}, {.effort = 0.2}))));
+  EXPECT_EQ(to_json(search_answer(compared)),
+            to_json(search_answer(search({open}, {.effort = 0.2}))));
   ASSERT_GT(compared.plans.size(), 1u);
 
   SearchOptions tiny{.effort = 1e-4};  // Any one simulation exceeds this budget.

@@ -147,7 +147,8 @@ class EveryAnswer(unittest.TestCase):
             known = list(numbers(answer.json))
             for digits, unit in re.findall(r"(?<=  )([\d,.]+) (us|ms|s|MiB|GiB)(?=  |$)", answer.text, re.M):
                 found += 1
-                step = 10.0 ** -len(digits.partition(".")[2])
+                # A table may round 1,087 to three digits.
+                step = 10.0 ** (-len(digits.partition(".")[2]) or max(0, len(digits.replace(",", "")) - 3))
                 with self.subTest(question, figure=f"{digits} {unit}"):
                     self.assertTrue(any(abs(value / UNITS[unit] - float(digits.replace(",", ""))) <= 0.51 * step
                                         for value in known))
