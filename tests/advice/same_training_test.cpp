@@ -1,10 +1,9 @@
 // Plants a change of the training in a stored record, and checks that the comparison names it.
-#include "sim/apps/choose/advice/same_training.h"
-
 #include <gtest/gtest.h>
 
 #include <functional>
 
+#include "sim/apps/choose/advice/patch_check.h"
 #include "sim/predict/load/load_capture.h"
 #include "sim/workload/recorded_step.h"
 #include "tests/advice/stored_scripts.h"

@@ -8,7 +8,6 @@
 
 #include "sim/apps/fit/calibration/collective_answers.h"
 #include "sim/apps/fit/calibration/collective_fit.h"
-#include "sim/apps/fit/calibration/collective_one_sweep.h"
 #include "sim/apps/fit/calibration/collective_parameters.h"
 #include "sim/base/json_document.h"
 #include "sim/base/json_writer.h"

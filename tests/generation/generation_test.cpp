@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <numeric>
 
-#include "sim/apps/rl/generation/batching.h"
 #include "sim/apps/rl/generation/response_lengths.h"
 #include "sim/apps/rl/generation/rollout.h"
 #include "sim/scenario/cluster.h"

@@ -5,7 +5,7 @@
 #include <map>
 #include <set>
 
-#include "sim/apps/fit/validation/dispatch_validation.h"
+#include "sim/apps/fit/validation/collective_validation.h"
 #include "sim/apps/fit/validation/kernel_validation.h"
 #include "sim/apps/fit/validation/table_runs.h"
 #include "sim/apps/fit/validation/tables/row_library.h"

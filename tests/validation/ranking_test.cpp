@@ -1,6 +1,6 @@
-#include "sim/apps/fit/validation/ranking.h"
-
 #include <gtest/gtest.h>
+
+#include "sim/apps/fit/validation/validation.h"
 
 namespace stepcast {
 namespace {

@@ -1,9 +1,8 @@
 #include <gtest/gtest.h>
 
-#include "sim/apps/fit/validation/scaling.h"
-#include "sim/apps/fit/validation/tables/decoded_images.h"
 #include "sim/apps/fit/validation/tables/throughput_scenario.h"
 #include "sim/apps/fit/validation/validate.h"
+#include "sim/apps/fit/validation/validation.h"
 #include "sim/base/file_io.h"
 
 namespace stepcast {

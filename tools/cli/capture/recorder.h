@@ -1,16 +1,38 @@
 // Runs the user's command under the recorder (tools/python/stepcast_capture).
 #pragma once
 
+#include <chrono>
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
 
 #include "sim/scenario/scenario.h"
-#include "tools/cli/capture/script_inputs.h"
 #include "tools/cli/isolation/isolated_run.h"
 
 namespace stepcast::cli {
+
+// Tracks the files on which a capture depends (the script, its modules and its configuration), in
+// order to detect when the capture is outdated.
+
+/// Maps the absolute path of each input to a signature that changes when the file does.
+using ScriptInputs = std::map<std::string, std::string>;
+
+/// Returns whether `path` belongs to an installed Python package, as in site-packages.
+bool is_installed_file(const std::string& path);
+
+/// Selects the files to track among the `files` that a command has read, and returns their
+/// signatures. It tracks the Python modules of installed packages, and other text files of up to 1
+/// MiB outside the system folders and `ignored_folders`. A file that was modified after `start`,
+/// the command's start time, gets a placeholder signature, so changed_input() always reports it.
+ScriptInputs inputs_among(const std::vector<std::string>& files,
+                          std::chrono::system_clock::time_point start,
+                          const std::vector<std::string>& ignored_folders);
+
+/// Returns the path of the first input that was modified or deleted, or nullopt if all are
+/// unchanged.
+std::optional<std::string> changed_input(const ScriptInputs& inputs);
 
 /// The command and options needed to capture a training script. The target cluster is specified
 /// separately.

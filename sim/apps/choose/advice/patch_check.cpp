@@ -1,10 +1,13 @@
 #include "sim/apps/choose/advice/patch_check.h"
 
 #include <algorithm>
+#include <cmath>
+#include <map>
+#include <tuple>
 #include <utility>
 
-#include "sim/apps/choose/advice/same_training.h"
 #include "sim/base/error.h"
+#include "sim/base/quantity_text.h"
 
 namespace stepcast::advice {
 namespace {
@@ -28,6 +31,85 @@ std::string difference_between(const EditedScript& before, const EditedScript& a
             before.ranks()[i].rank(), after.ranks()[i].rank(), edit.changes_collectives);
         !difference.empty())
       return difference;
+  return "";
+}
+
+/// FSDP pads its shards and its buffers, so another wrapping changes their sizes slightly.
+constexpr double kPaddingShare = 0.01;
+
+bool differ(double a, double b, double tolerance) {
+  return std::abs(a - b) > tolerance * std::max(a, b);
+}
+
+std::string instead_of(double after, double before, const std::string& unit) {
+  return with_thousands(after) + " " + unit + " instead of " + with_thousands(before);
+}
+
+/// The search accepts further optimizers after the edit, since ZeRO creates one for its shard.
+std::string difference_in_groups(const EditSites& before, const EditSites& after,
+                                 double tolerance) {
+  for (const RecordedOptimizer& optimizer : before.optimizers) {
+    if (std::ranges::count(after.optimizers, optimizer.name, &RecordedOptimizer::name) == 0)
+      return "no " + optimizer.name + " updates the weights";
+    for (const OptimizerGroup& group : optimizer.groups) {
+      const auto weights = static_cast<double>(group.weights);
+      double nearest = 0;
+      for (const RecordedOptimizer& other : after.optimizers)
+        for (const OptimizerGroup& candidate : other.groups)
+          if (const auto count = static_cast<double>(candidate.weights);
+              candidate.settings == group.settings &&
+              std::abs(count - weights) < std::abs(nearest - weights))
+            nearest = count;
+      if (differ(nearest, weights, tolerance))
+        return "the parameter group with " + group.settings + " has " +
+               instead_of(nearest, weights, "weights");
+    }
+  }
+  return "";
+}
+
+using CollectiveKey = std::tuple<CollectiveKind, GroupRole, std::size_t>;
+
+/// Returns the elements that the step's collectives carry, by kind and by the role and size of
+/// their group. Elements do not depend on the precision, as bytes do.
+std::map<CollectiveKey, double> collective_elements(const RankRecord& rank,
+                                                    bool only_last_reduction) {
+  std::map<CollectiveKey, double> elements;
+  Phase phase = Phase::kForward;
+  for (const StepEntry& entry : rank.step) {
+    if (const auto* op = std::get_if<RecordedOperator>(&entry)) {
+      if (only_last_reduction && phase == Phase::kForward && op->phase == Phase::kBackward)
+        elements.clear();
+      if (op->phase != Phase::kRecompute) phase = op->phase;
+    }
+    const auto* const transfer = std::get_if<RecordedTransfer>(&entry);
+    if (!transfer) continue;
+    const RecordedGroup& group = rank.groups[transfer->group];
+    const bool is_reduction =
+        group.role == GroupRole::kData && (transfer->kind == CollectiveKind::kAllReduce ||
+                                           transfer->kind == CollectiveKind::kReduceScatter);
+    if (is_reduction || !only_last_reduction)
+      elements[{transfer->kind, group.role, group.ranks.size()}] +=
+          static_cast<double>(transfer->size.value()) /
+          static_cast<double>(size_of(transfer->dtype));
+  }
+  return elements;
+}
+
+std::string difference_in_collectives(const RankRecord& before, const RankRecord& after,
+                                      bool only_last_reduction) {
+  std::map<CollectiveKey, double> earlier = collective_elements(before, only_last_reduction),
+                                  later = collective_elements(after, only_last_reduction);
+  for (const auto& entry : later) earlier.try_emplace(entry.first, 0);
+  for (const auto& [key, elements] : earlier) {
+    const auto [kind, role, ranks] = key;
+    // With samples of varying length, the two records may predict steps with other activations.
+    if (role != GroupRole::kData && before.header.tokens != after.header.tokens) continue;
+    if (differ(later[key], elements, kPaddingShare))
+      return std::string(only_last_reduction ? "the last backward pass's " : "the step's ") +
+             std::string(name_of(kind)) + " over " + std::to_string(ranks) + " ranks has " +
+             instead_of(later[key], elements, "elements");
+  }
   return "";
 }
 
@@ -89,6 +171,28 @@ std::vector<std::string> PatchCheck::other_files() const {
 Edit PatchCheck::in_users_lines(Edit edit) const {
   for (SourceLocation& source : edit.sources) source = patch_.original(std::move(source));
   return edit;
+}
+
+std::string difference_in_training(const RankRecord& before, const RankRecord& after,
+                                   bool changes_collectives) {
+  const FirstSteps earlier = before.sites.first_steps.value_or(FirstSteps{}),
+                   later = after.sites.first_steps.value_or(FirstSteps{});
+  const std::tuple<const char*, const char*, std::int64_t, std::int64_t> counts[] = {
+      {"it trains ", "weights", before.header.trainable_parameters,
+       after.header.trainable_parameters},
+      {"the first steps have ", "tokens", earlier.tokens, later.tokens},
+      {"the first steps have ", "samples", earlier.samples, later.samples},
+      {"its work repeats after ", "steps", before.header.period, after.header.period}};
+  for (const auto& [subject, unit, old_count, new_count] : counts)
+    if (old_count != new_count)
+      return subject +
+             instead_of(static_cast<double>(new_count), static_cast<double>(old_count), unit);
+  const bool changes_shards =
+      changes_collectives ||
+      std::ranges::any_of(before.sites.models, &ModelSite::has_flat_parameters);
+  const std::string groups =
+      difference_in_groups(before.sites, after.sites, changes_shards ? kPaddingShare : 0);
+  return groups.empty() ? difference_in_collectives(before, after, changes_collectives) : groups;
 }
 
 }  // namespace stepcast::advice

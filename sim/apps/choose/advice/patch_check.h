@@ -7,6 +7,7 @@
 
 #include "sim/apps/choose/advice/edited_script.h"
 #include "sim/apps/choose/advice/script_patch.h"
+#include "sim/capture/record.h"
 
 namespace stepcast::advice {
 
@@ -45,5 +46,12 @@ class PatchCheck {
   ScriptPatch patch_;
   std::vector<std::string> offered_files_;
 };
+
+/// Compares the records of one rank before and after an edit: their trained weights, parameter
+/// groups, batches and collectives. Returns the first difference as a clause, such as "the first
+/// steps have 64 samples instead of 128", or "" if there is none. With `changes_collectives`, only
+/// the last reduction of the gradients is compared among the collectives.
+std::string difference_in_training(const RankRecord& before, const RankRecord& after,
+                                   bool changes_collectives);
 
 }  // namespace stepcast::advice

@@ -5,7 +5,6 @@
 #include <cmath>
 #include <utility>
 
-#include "sim/apps/choose/stragglers/slow_nics.h"
 #include "sim/apps/choose/stragglers/slow_part.h"
 #include "sim/base/numerics/random_draws.h"
 #include "sim/engine/job_run.h"

@@ -8,7 +8,6 @@
 #include <utility>
 #include <vector>
 
-#include "sim/apps/choose/stragglers/slow_nics.h"
 #include "sim/base/plain_text.h"
 #include "sim/topology/faults.h"
 #include "sim/topology/parts/sizing.h"

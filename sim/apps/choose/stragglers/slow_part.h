@@ -1,6 +1,7 @@
 // Stragglers: modifies a scenario so that one GPU, one node or a part of the network is slower.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <optional>
 #include <span>
@@ -8,6 +9,7 @@
 #include <vector>
 
 #include "sim/stepcast.h"
+#include "sim/topology/topology.h"
 
 namespace stepcast {
 
@@ -49,5 +51,15 @@ SlowCluster with_slow_parts(Scenario scenario, SimulateOptions options,
 /// Splits the nodes of a job with `num_gpus` GPUs into one NodeGroup each, from the job's first
 /// node to its last, so that single nodes can be slowed down.
 std::vector<NodeGroup> single_nodes(const Topology& topology, std::int64_t num_gpus);
+
+/// Divides the bandwidth that the NICs deliver, sqrt(nic_bandwidth x filled_line_rate), by
+/// `factor`. nic_bandwidth stays, because it determines the size of the uplinks.
+inline void slow_down_nics(Node& node, double factor) {
+  if (factor == 1) return;
+  const BytesPerSec filled = node.filled_line_rate > BytesPerSec{}
+                                 ? std::min(node.filled_line_rate, node.nic_bandwidth)
+                                 : node.nic_bandwidth;
+  node.filled_line_rate = filled / (factor * factor);
+}
 
 }  // namespace stepcast

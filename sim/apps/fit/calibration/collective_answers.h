@@ -6,7 +6,6 @@
 
 #include "sim/apps/fit/calibration/collective_calibration.h"
 #include "sim/apps/fit/calibration/collective_fit.h"
-#include "sim/apps/fit/calibration/collective_one_sweep.h"
 #include "sim/base/answer/answer.h"
 
 namespace stepcast {

@@ -11,7 +11,7 @@
 
 #include "sim/apps/fit/calibration/log_fit.h"
 #include "sim/apps/fit/calibration/measured_runs.h"
-#include "sim/apps/fit/validation/ranking.h"
+#include "sim/apps/fit/validation/validation.h"
 #include "sim/base/answer/answer.h"
 #include "sim/base/messages/note.h"
 #include "sim/base/numerics/statistics.h"

@@ -5,15 +5,13 @@
 #include <span>
 
 #include "sim/apps/fit/validation/collective_validation.h"
-#include "sim/apps/fit/validation/dispatch_validation.h"
 #include "sim/apps/fit/validation/kernel_validation.h"
 #include "sim/apps/fit/validation/scenario_folder.h"
 #include "sim/apps/fit/validation/table_runs.h"
-#include "sim/apps/fit/validation/tables/finetune_row.h"
-#include "sim/apps/fit/validation/tables/step_columns.h"
+#include "sim/apps/fit/validation/tables/finetune_scenario.h"
 #include "sim/apps/fit/validation/tables/step_notes.h"
 #include "sim/apps/fit/validation/tables/step_row.h"
-#include "sim/apps/fit/validation/tables/throughput_row.h"
+#include "sim/apps/fit/validation/tables/throughput_scenario.h"
 
 namespace stepcast {
 namespace {

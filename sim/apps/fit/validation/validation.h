@@ -3,19 +3,54 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <span>
 #include <string>
 #include <utility>
 #include <vector>
 
-#include "sim/apps/fit/validation/ranking.h"
 #include "sim/base/grade.h"
 #include "sim/base/messages/note.h"
 #include "sim/base/numerics/statistics.h"
+#include "sim/evidence/observation.h"
 #include "sim/report/verdict.h"
 
 namespace stepcast {
+
+// Measures how well predictions rank parallelism plans. Within a group of comparable published
+// runs, it compares the run predicted to be fastest with the run measured to be fastest.
+
+/// A measured training run and its prediction, both as time per token.
+struct RankedRun {
+  double measured = 0;
+  double predicted = 0;
+  Regime regime = {};
+};
+
+/// How well predictions rank parallelism plans, over groups of several published training runs that
+/// share model, cluster and number of GPUs. `groups` is 0 if nothing could be ranked.
+struct RankingSummary {
+  std::int64_t groups = 0;
+  double kendall_tau = 0;  ///< the median over the groups of Kendall's tau-b
+  /// `regret` is the relative slowdown of the run predicted to be fastest, compared with the run
+  /// measured to be fastest. `regret_of_3` is the smallest such slowdown among the three runs
+  /// predicted to be fastest. Both are means over the groups.
+  double regret = 0;
+  double regret_of_3 = 0;
+  /// A run is tied if its prediction is statistically indistinguishable from the best prediction in
+  /// its group (evidence.h). `ties_hold_best` is the fraction of groups whose fastest measured run
+  /// is among the tied runs. `ties` is the median number of tied runs per group.
+  double ties_hold_best = 0;
+  double ties = 0;
+};
+
+/// Formats the ranking statistics as two lines, or an empty string if nothing could be ranked.
+std::string to_text(const RankingSummary& ranking);
+
+/// Compares the predicted with the measured order of training runs within each group. A group
+/// shares model, cluster and number of GPUs.
+RankingSummary rank(const std::map<std::string, std::vector<RankedRun>>& groups);
 
 /// Measured and predicted memory of one kind, in 1e9 bytes.
 struct MemoryPair {
@@ -85,7 +120,7 @@ struct Validation {
   std::int64_t predicted = 0;
   double coverage = 0;
   ErrorSummary error, expected_error;
-  ErrorSummary scaling;  ///< of throughputs, over those on the fewest GPUs (scaling.h)
+  ErrorSummary scaling;  ///< of throughputs, over those on the fewest GPUs
   RankingSummary ranking;
   OomCounts oom;
   MemorySummary memory;
@@ -104,5 +139,21 @@ struct Validation {
 /// Sums up answers; `by` names labels to group by. Figures of nothing are 0.
 Validation sum_up(std::string kind, std::vector<RowAnswer> answers,
                   std::span<const std::string> by);
+
+// Compares predicted and measured speedups as the number of GPUs grows. Errors in kernel times
+// cancel in a speedup, so this tests how well the overhead of adding GPUs is predicted.
+
+/// One point of a scaling curve: the throughput of a training run on one number of GPUs.
+struct ScaledRun {
+  std::int64_t num_gpus = 0;
+  double measured = 0;  ///< samples per second, like `predicted`
+  double predicted = 0;
+};
+
+/// Summarizes the error (predicted / measured - 1) of scaling speedups. Each group is one scaling
+/// curve, whose baseline is the training run on the fewest GPUs. Groups with a single GPU count are
+/// ignored. If several runs have the fewest GPUs, the first is the baseline and the others are
+/// ignored.
+ErrorSummary scaling_error(const std::map<std::string, std::vector<ScaledRun>>& groups);
 
 }  // namespace stepcast

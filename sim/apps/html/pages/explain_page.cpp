@@ -4,7 +4,7 @@
 
 #include "sim/apps/html/drawing/chart.h"
 #include "sim/apps/html/pages/document_page.h"
-#include "sim/apps/html/pages/time_axis.h"
+#include "sim/apps/html/pages/plot.h"
 
 namespace stepcast {
 namespace {

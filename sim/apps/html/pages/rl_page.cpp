@@ -5,7 +5,7 @@
 
 #include "sim/apps/html/drawing/chart.h"
 #include "sim/apps/html/pages/document_page.h"
-#include "sim/apps/html/pages/time_axis.h"
+#include "sim/apps/html/pages/plot.h"
 #include "sim/apps/rl/rl/rl_report.h"
 #include "sim/base/quantity_text.h"
 

@@ -6,8 +6,8 @@
 #include <vector>
 
 #include "sim/apps/html/drawing/chart.h"
-#include "sim/apps/html/pages/narrow_screens.h"
-#include "sim/apps/html/pages/time_axis.h"
+#include "sim/apps/html/pages/page.h"
+#include "sim/apps/html/pages/plot.h"
 #include "sim/base/messages/audience.h"
 #include "sim/base/quantity_text.h"
 

@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "sim/apps/judge/diagnosis/causes.h"
-#include "sim/apps/judge/diagnosis/step_split.h"
+#include "sim/apps/judge/diagnosis/diagnosis.h"
 #include "sim/base/numerics/statistics.h"
 
 namespace stepcast {

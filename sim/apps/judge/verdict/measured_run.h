@@ -1,15 +1,35 @@
 // A run that the user has measured, with the prediction that was made without it.
 #pragma once
 
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "sim/apps/interop/timings/run_times.h"
 #include "sim/apps/judge/verdict/acceptance.h"
-#include "sim/apps/judge/verdict/causes/measured_split.h"
+#include "sim/base/quantity.h"
 #include "sim/report/verdict.h"
 
 namespace stepcast {
+
+/// The parts of one rank's typical step, which sum to the step time.
+struct RankTimeSplit {
+  Seconds compute{0};
+  Seconds communication{0};  ///< exposed collectives and messages, with the wait for other ranks
+  Seconds data_wait{0};
+  Seconds idle{0};  ///< the rest
+};
+
+struct MeasuredSplit {
+  std::string source;                ///< its name in reports
+  std::vector<RankTimeSplit> ranks;  ///< some or all ranks; empty if nothing was measured
+  /// The shares of `compute` in GEMMs and convolutions, and in fused attention; both 0 if unknown.
+  double gemm_share = 0, attention_share = 0;
+  /// The measured over the predicted transfer time of collectives within and between nodes.
+  std::optional<double> node_slowdown = {}, network_slowdown = {};
+  /// The FLOP/s of the GEMMs while they run, and the mean width of their operands; 0 if unknown.
+  double gemm_rate = 0, gemm_bits = 0;
+};
 
 struct MeasuredRun {
   std::string name;   ///< the file, or the value that the user typed

@@ -1,12 +1,177 @@
 #include "sim/apps/rl/generation/rollout.h"
 
 #include <algorithm>
+#include <bit>
 #include <cmath>
+#include <set>
 #include <utility>
 
-#include "sim/apps/rl/generation/batching.h"
-
 namespace stepcast {
+namespace {
+
+/// Returns the histogram bucket (DecodeGroup) of a decoding batch size, based on its three leading
+/// bits. Sizes below 8 have a bucket each, and the sizes within any other bucket differ by less
+/// than 25 %.
+std::size_t group_of(std::int64_t batch) {
+  const auto size = static_cast<std::uint64_t>(batch);
+  const auto shift =
+      static_cast<std::size_t>(std::max<int>(static_cast<int>(std::bit_width(size)) - 3, 0));
+  return 4 * shift + (size >> shift);
+}
+
+/// Returns the number of generated tokens after which a sequence's KV cache stops growing in
+/// sliding-window layers. The `samples` responses to a prompt share the prompt's cache entries, so
+/// each is charged for 1 / samples of the prompt.
+std::int64_t tokens_to_fill_window(const CacheUse& use, std::int64_t prompt, std::int64_t samples) {
+  return use.window - std::min(prompt, use.window) / samples;
+}
+
+/// Simulates continuous batching by jumping from event to event. An event occurs when a sequence
+/// completes, is preempted, or fills its sliding window. Sequences are admitted in the order of
+/// their indices, so the newest sequence has the highest index.
+class Scheduler {
+ public:
+  Scheduler(std::span<const std::int64_t> responses, std::int64_t prompt, std::int64_t samples,
+            const BatchLimits& limits)
+      : responses_(responses),
+        prompt_(prompt),
+        samples_(static_cast<std::size_t>(samples)),
+        limits_(limits),
+        own_window_(tokens_to_fill_window(limits.use, prompt, samples)),
+        offsets_(responses.size()),
+        sharers_(responses.size() / samples_ + 1) {
+    for (std::size_t i = responses.size(); i-- > 0;) waiting_.push_back(i);
+  }
+
+  BatchSchedule run() && {
+    for (admit(); !running_.empty(); admit()) {
+      decode_until_a_completion();
+      while (!ends_.empty() && ends_.begin()->first == now_) stop(ends_.begin()->second);
+    }
+    std::erase_if(schedule_.groups, [](const DecodeGroup& group) { return group.iterations == 0; });
+    for (DecodeGroup& group : schedule_.groups) {
+      group.sequences /= group.iterations;
+      group.context_tokens /= group.iterations;
+    }
+    return std::move(schedule_);
+  }
+
+ private:
+  std::int64_t batch() const { return std::ssize(running_); }
+  /// Returns the KV cache space, in tokens, that `generated` tokens occupy if sliding-window layers
+  /// store only `in_window` of them.
+  double taken_by(std::int64_t generated, std::int64_t in_window) const {
+    return static_cast<double>(generated) -
+           limits_.use.windowed_share * static_cast<double>(generated - in_window);
+  }
+  double taken_by_prompt() const { return limits_.use.of_tokens(static_cast<double>(prompt_)); }
+  /// Returns by how much the KV cache usage grows per iteration, in tokens.
+  double growth() const { return taken_by(batch(), std::ssize(filling_)); }
+  double free_tokens() const {
+    return static_cast<double>(limits_.cache_tokens) -
+           static_cast<double>(prompts_) * taken_by_prompt() - taken_by(generated_, in_windows_) -
+           static_cast<double>(batch()) * limits_.use.state;
+  }
+
+  void admit() {
+    while (!waiting_.empty() && batch() < limits_.max_sequences) {
+      const std::size_t next = waiting_.back();
+      const bool adds_prompt = sharers_[next / samples_] == 0;
+      const std::int64_t generated = offsets_[next], in_window = std::min(generated, own_window_);
+      const double for_prompt = adds_prompt ? taken_by_prompt() : 0;
+      // The KV cache must also have space for the next token of every running sequence and of the
+      // sequence being admitted.
+      const double needed =
+          for_prompt + taken_by(generated, in_window) + limits_.use.state + growth() + 1;
+      if (batch() > 0 && needed > free_tokens()) return;
+      waiting_.pop_back();
+      ++sharers_[next / samples_];
+      prompts_ += adds_prompt ? 1 : 0;
+      generated_ += generated;
+      in_windows_ += in_window;
+      schedule_.prefill_tokens += static_cast<double>((adds_prompt ? prompt_ : 0) + generated);
+      offsets_[next] = generated - now_;
+      running_.insert(next);
+      ends_.emplace(responses_[next] - offsets_[next], next);
+      if (generated < own_window_) filling_.emplace(own_window_ - offsets_[next], next);
+    }
+  }
+
+  void stop(std::size_t sequence) {
+    ends_.erase({responses_[sequence] - offsets_[sequence], sequence});
+    filling_.erase({own_window_ - offsets_[sequence], sequence});
+    running_.erase(sequence);
+    offsets_[sequence] += now_;
+    generated_ -= offsets_[sequence];
+    in_windows_ -= std::min(offsets_[sequence], own_window_);
+    if (--sharers_[sequence / samples_] == 0) --prompts_;
+  }
+
+  /// Simulates decoding until a sequence completes. Whenever the KV cache is full, preempts the
+  /// newest running sequence.
+  void decode_until_a_completion() {
+    while (true) {
+      const std::int64_t end = ends_.begin()->first;
+      const std::int64_t next_event =
+          filling_.empty() ? end : std::min(end, filling_.begin()->first);
+      const std::int64_t wanted = next_event - now_;
+      const bool fits =
+          batch() == 1 || growth() == 0 || growth() * static_cast<double>(wanted) <= free_tokens();
+      decode(fits ? wanted : std::llround(std::floor(std::max(free_tokens(), 0.0) / growth())));
+      if (now_ == end) return;
+      if (fits) continue;
+      waiting_.push_back(*running_.rbegin());
+      stop(waiting_.back());
+      ++schedule_.preemptions;
+    }
+  }
+
+  void decode(std::int64_t iterations) {
+    const std::size_t index = group_of(batch());
+    if (index >= schedule_.groups.size()) schedule_.groups.resize(index + 1);
+    const auto count = static_cast<double>(iterations), size = static_cast<double>(batch());
+    DecodeGroup& group = schedule_.groups[index];
+    group.iterations += count;
+    group.sequences += count * size;
+    group.context_tokens +=
+        count * (static_cast<double>(batch() * prompt_ + generated_) + size * count / 2);
+    now_ += iterations;
+    generated_ += iterations * batch();
+    in_windows_ += iterations * std::ssize(filling_);
+    while (!filling_.empty() && filling_.begin()->first == now_) filling_.erase(filling_.begin());
+  }
+
+  std::span<const std::int64_t> responses_;
+  std::int64_t prompt_;
+  std::size_t samples_;
+  BatchLimits limits_;
+  std::int64_t own_window_;
+  /// Encodes how many tokens sequence i has generated: offsets_[i] while it waits, and offsets_[i]
+  /// + now_ while it runs. A decoding iteration then only advances now_, instead of updating every
+  /// sequence.
+  std::vector<std::int64_t> offsets_;
+  /// For each prompt, the number of running sequences that share it.
+  std::vector<std::int64_t> sharers_;
+  std::vector<std::size_t> waiting_;  ///< a stack of sequences; the last is admitted next
+  std::set<std::size_t> running_;
+  /// For each running sequence, the pair (iteration in which it will complete, sequence index).
+  std::set<std::pair<std::int64_t, std::size_t>> ends_;
+  /// For each running sequence whose sliding window is not yet full, the pair (iteration in which
+  /// it will be full, sequence index).
+  std::set<std::pair<std::int64_t, std::size_t>> filling_;
+  /// `now_` is the current decoding iteration, and `prompts_` is the number of prompts in the KV
+  /// cache. `generated_` counts the tokens that the running sequences have generated, and
+  /// `in_windows_` counts how many of those the sliding-window layers still store.
+  std::int64_t now_ = 0, prompts_ = 0, generated_ = 0, in_windows_ = 0;
+  BatchSchedule schedule_;
+};
+
+}  // namespace
+
+BatchSchedule schedule_batches(std::span<const std::int64_t> responses, std::int64_t prompt_tokens,
+                               std::int64_t samples, const BatchLimits& limits) {
+  return Scheduler(responses, prompt_tokens, samples, limits).run();
+}
 
 Rollout::Rollout(Decoder decoder, const RolloutRequests& requests) : decoder_(std::move(decoder)) {
   const std::int64_t count = std::ssize(requests.responses);

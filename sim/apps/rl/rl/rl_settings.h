@@ -2,17 +2,40 @@
 // inference engines generate responses, and the trainer then trains on them.
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "sim/apps/rl/generation/decoder.h"
 #include "sim/apps/rl/generation/response_lengths.h"
-#include "sim/apps/rl/rl/phase.h"
 #include "sim/apps/rl/rl/rl_costs.h"
 #include "sim/base/fields/field_table.h"
 
 namespace stepcast {
+
+// The phases of a reinforcement learning (RL) step, in execution order.
+
+enum RlPhase : std::uint8_t {
+  kWeightSync,
+  kGeneration,
+  kReward,
+  kLogProbs,
+  kReferencePass,
+  kUpdatePass
+};
+inline constexpr std::array kRlPhases = {kWeightSync, kGeneration,    kReward,
+                                         kLogProbs,   kReferencePass, kUpdatePass};
+
+template <typename T>
+using ByPhase = std::array<T, kRlPhases.size()>;
+
+inline constexpr ByPhase<std::string_view> kPhaseKeys = {"weight_sync", "generation", "reward",
+                                                         "log_probs",   "reference",  "update"};
+inline constexpr ByPhase<std::string_view> kPhaseLabels = {
+    "weight synchronization",      "generation", "rewards", "log-probabilities",
+    "reference log-probabilities", "update"};
 
 /// The measured times of an RL step and its phases. An unknown time is 0.
 struct MeasuredPhases {

@@ -10,7 +10,7 @@
 #include "sim/apps/rl/generation/response_lengths.h"
 #include "sim/apps/rl/rl/rl_prediction.h"
 #include "sim/apps/rl/rl/trainer_passes.h"
-#include "sim/apps/rl/verl/verl_trainers.h"
+#include "sim/apps/rl/verl/verl_reader.h"
 #include "sim/base/numerics/arithmetic.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"

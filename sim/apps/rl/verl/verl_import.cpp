@@ -7,7 +7,7 @@
 #include "sim/apps/interop/shell/script.h"
 #include "sim/apps/rl/rl/rl_work.h"
 #include "sim/apps/rl/verl/verl_log.h"
-#include "sim/apps/rl/verl/verl_trainers.h"
+#include "sim/apps/rl/verl/verl_reader.h"
 #include "sim/base/file_io.h"
 #include "sim/base/output/output_path.h"
 #include "sim/base/plain_text.h"

@@ -3,11 +3,13 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "sim/apps/interop/importers/run_import.h"
+#include "sim/apps/rl/verl/verl_log.h"
 #include "sim/apps/rl/verl/verl_settings.h"
 
 namespace stepcast {
@@ -70,5 +72,12 @@ class VerlReader {
   std::int64_t lora_rank_ = 0;
   std::vector<std::string> lora_targets_;
 };
+
+// Converts the settings of verl's RL or supervised trainer into a scenario. The caller must
+// validate the scenario.
+
+ImportedRun read_verl_rl(VerlSettings& settings, const std::optional<VerlLog>& log,
+                         const FrameworkOptions& options);
+ImportedRun read_verl_sft(VerlSettings& settings, const FrameworkOptions& options);
 
 }  // namespace stepcast

@@ -2,7 +2,6 @@
 #include <algorithm>
 
 #include "sim/apps/rl/verl/verl_reader.h"
-#include "sim/apps/rl/verl/verl_trainers.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
 #include "sim/base/words.h"

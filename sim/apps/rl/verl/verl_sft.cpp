@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "sim/apps/rl/verl/verl_reader.h"
-#include "sim/apps/rl/verl/verl_trainers.h"
 #include "sim/base/plain_text.h"
 
 namespace stepcast {

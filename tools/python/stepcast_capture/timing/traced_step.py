@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from typing import Any
 
 Event = dict[str, Any]
-# The operator name under which all compiled kernels are grouped; must match tools/cli/capture/replay_review.cpp.
+# The operator name under which all compiled kernels are grouped; must match tools/cli/capture/profile_record.cpp.
 COMPILED = "inductor"
 LAUNCHES = ("cuda_runtime", "cuda_driver")
 # Matches collectives and copies between devices or to and from the host. They are excluded, since the traced times are

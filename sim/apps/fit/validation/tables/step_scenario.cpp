@@ -7,7 +7,6 @@
 #include <utility>
 #include <vector>
 
-#include "sim/apps/fit/validation/tables/step_cells.h"
 #include "sim/apps/fit/validation/tables/step_row.h"
 #include "sim/apps/fit/validation/tables/step_stack.h"
 #include "sim/base/copy_json.h"

@@ -2,7 +2,7 @@
 
 #include <cmath>
 
-#include "sim/apps/fit/validation/tables/step_cells.h"
+#include "sim/apps/fit/validation/tables/step_row.h"
 #include "sim/base/answer/figures.h"
 
 namespace stepcast {

@@ -7,9 +7,7 @@
 #include <utility>
 
 #include "sim/apps/fit/validation/tables/data_tables.h"
-#include "sim/apps/fit/validation/tables/decoded_images.h"
-#include "sim/apps/fit/validation/tables/step_cells.h"
-#include "sim/apps/fit/validation/tables/throughput_row.h"
+#include "sim/apps/fit/validation/tables/step_row.h"
 #include "sim/base/json_writer.h"
 #include "sim/model/composition.h"
 #include "sim/predict/stage_memory.h"
@@ -221,7 +219,49 @@ class ReplicaScenario {
   std::int64_t micro_batch_size_ = 1, global_batch_size_ = 1;
 };
 
+/// The ImageNet images per second that a CPU core decodes, crops and resizes when all cores are
+/// busy. Runs of ResNet-50 and EfficientNet-B0 on single GPUs and whole nodes of V100 and A100
+/// imply 194 to 217.
+constexpr double kImagesPerCore = 200;
+/// The fraction by which a CPU core's clock rises when the other cores are idle.
+constexpr double kBoost = 0.2;
+
 }  // namespace
+
+ThroughputRow read_throughput_row(const CsvTable& table, const CsvRecord& record) {
+  const CsvCells cells(table, record);
+  ThroughputRow row;
+  row.id = cells.text("id");
+  row.kind = cells.text("kind");
+  row.quality = cells.text("quality");
+  row.framework = cells.text("framework");
+  row.cluster = cells.text("cluster");
+  row.source = cells.text("source");
+  row.num_gpus = cells.integer("n_gpus").value_or(0);
+  row.model = cells.text("model");
+  row.seq_len = cells.integer("seq_len");
+  row.micro_batch_size = cells.integer("micro_batch_size");
+  row.global_batch_size = cells.integer("global_batch_size");
+  row.precision = cells.keyword("precision");
+  row.samples_per_s = cells.number("samples_per_s").value_or(0);
+  row.sample_unit = cells.keyword("sample_unit");
+  if (row.samples_per_s <= 0)
+    throw Error(ErrorKind::kInput, {Problem{.file = table.file,
+                                            .line = record.line,
+                                            .path = "samples_per_s",
+                                            .message = "= \"" + cells.text("samples_per_s") +
+                                                       "\" must be a positive number"}});
+  return row;
+}
+
+std::string scaling_group_of(const ThroughputRow& row) {
+  const std::string batch = std::to_string(row.micro_batch_size.value_or(
+      row.global_batch_size.value_or(0) / std::max<std::int64_t>(row.num_gpus, 1)));
+  std::string group;
+  for (const std::string& part : {row.framework, row.model, row.cluster, row.precision, batch})
+    group += part + "|";
+  return group + std::to_string(row.seq_len.value_or(0));
+}
 
 RowOutcome to_scenario(const ThroughputRow& row, RowLibrary& library,
                        const std::string& stack_name) {
@@ -235,6 +275,14 @@ RowOutcome to_scenario(const ThroughputRow& row, RowLibrary& library,
   if (!library.stack(stack, cluster->topology.device.generation))
     return SkipReason{"no stack profile \"" + stack + "\""};
   return ReplicaScenario(row, *benchmark, *model, *cluster, stack, library).outcome();
+}
+
+double decoded_images_per_s(const std::string& cluster, std::int64_t gpus) {
+  const CsvCells* const host = find_data_row("hosts", cluster);
+  if (!host) return 0;
+  const double cores = host->number("cores").value();
+  const double busy = std::min(cores, host->number("workers").value() * static_cast<double>(gpus));
+  return busy * kImagesPerCore * (1 + kBoost * (1 - busy / cores));
 }
 
 }  // namespace stepcast

@@ -5,7 +5,6 @@
 #include <string>
 #include <vector>
 
-#include "sim/apps/judge/verdict/causes/measured_split.h"
 #include "sim/apps/judge/verdict/causes/symptoms.h"
 #include "sim/apps/judge/verdict/measured_run.h"
 

@@ -4,8 +4,8 @@
 #include <string>
 #include <vector>
 
-#include "sim/apps/judge/verdict/causes/measured_split.h"
 #include "sim/apps/judge/verdict/causes/symptoms.h"
+#include "sim/apps/judge/verdict/measured_run.h"
 
 namespace stepcast {
 
