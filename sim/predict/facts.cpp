@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "sim/plan/fields/fields.h"
 #include "sim/predict/described/described_facts.h"
 #include "sim/scenario/setting_names.h"
 #include "sim/workload/recorded_step.h"
@@ -16,6 +17,20 @@ WorkloadFacts workload_facts(const Scenario& scenario) {
 std::shared_ptr<const StepFacts> step_facts(const Scenario& scenario) {
   return std::make_shared<const StepFacts>(scenario.recorded ? scenario.recorded->facts
                                                              : described_step(scenario));
+}
+
+Figures plan_figures(const Plan& plan) {
+  return {{"plan", written([&](JsonWriter& json) { write_plan(json, plan); })},
+          {"plan_text", to_text(plan)},
+          {"tp", plan.tp},
+          {"pp", plan.pp},
+          {"dp", plan.dp},
+          {"cp", plan.cp},
+          {"ep", plan.experts.ranks},
+          {"virtual_stages", plan.virtual_stages},
+          {"micro_batch_size", plan.micro_batch_size},
+          {"zero_stage", plan.zero_stage},
+          {"schedule", plan.schedule}};
 }
 
 Regime cluster_regime(const Scenario& scenario, const std::string& model) {

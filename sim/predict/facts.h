@@ -4,6 +4,7 @@
 
 #include <memory>
 
+#include "sim/base/answer/figures.h"
 #include "sim/scenario/scenario.h"
 #include "sim/workload/step_facts.h"
 
@@ -13,6 +14,9 @@ namespace stepcast {
 /// parameter count and model FLOPs. The scenario's plan may be missing or infeasible.
 WorkloadFacts workload_facts(const Scenario& scenario);
 std::shared_ptr<const StepFacts> step_facts(const Scenario& scenario);
+
+/// Returns "plan", which a scenario can hold unchanged, "plan_text" and the parallel degrees.
+Figures plan_figures(const Plan& plan);
 
 /// Returns a partly filled Regime (the features used to find similar measured runs). Sets the model
 /// name to `model`, and takes the software, cluster and source from `scenario`. The caller fills in

@@ -4,7 +4,6 @@
 
 #include <string>
 
-#include "sim/plan/fields/fields.h"
 #include "sim/predict/host_memory.h"
 #include "sim/report/answer_parts.h"
 #include "sim/report/evidence_report.h"
@@ -156,20 +155,6 @@ Figures rank_figures(const Job& job, const RankReport& rank) {
 }
 
 }  // namespace
-
-Figures plan_figures(const Plan& plan) {
-  return {{"plan", written([&](JsonWriter& json) { write_plan(json, plan); })},
-          {"plan_text", to_text(plan)},
-          {"tp", plan.tp},
-          {"pp", plan.pp},
-          {"dp", plan.dp},
-          {"cp", plan.cp},
-          {"ep", plan.experts.ranks},
-          {"virtual_stages", plan.virtual_stages},
-          {"micro_batch_size", plan.micro_batch_size},
-          {"zero_stage", plan.zero_stage},
-          {"schedule", plan.schedule}};
-}
 
 Figures step_time_figures(const Report& report) {
   return {{"expected_step_time_s", report.expected_step_time},

@@ -6,14 +6,12 @@
 #include <vector>
 
 #include "sim/base/answer/figures.h"
+#include "sim/predict/facts.h"
 #include "sim/predict/result/step_report.h"
 
 namespace stepcast {
 
 inline constexpr const char* kResultSchema = "stepcast.result/2";
-
-/// Returns "plan", which a scenario can hold unchanged, "plan_text" and the parallel degrees.
-Figures plan_figures(const Plan& plan);
 
 /// Returns the expected step time with its intervals, and the simulated one.
 Figures step_time_figures(const Report& report);

@@ -36,7 +36,7 @@ TEST(Document, ATerminalGetsNeitherFiguresNorWhatOnlyAPageShows) {
   const auto text_at = [](Detail detail) {
     Document document(detail, 30, 12);
     document.title("Run");
-    document.input_warnings({warning_note("old_prices", "old prices")});
+    if (document.shows(Detail::kPage)) document.insert_warnings({"old prices"});
     document.figure("timeline");
     document.line("plan", "tp 8, pp 4, dp 16, recompute none", ", ");
     return to_text(document);

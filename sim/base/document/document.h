@@ -27,7 +27,7 @@ namespace stepcast {
 enum class Detail : std::uint8_t {
   kUsual,    ///< the main result, which fits on one terminal screen (screen.h)
   kVerbose,  ///< adds details, and how the result was computed
-  kPage,     ///< for HTML: adds headings, charts, and the warnings that otherwise go to stderr
+  kPage,     ///< for HTML: adds headings, charts, and the warnings that a terminal has on stderr
 };
 
 class Document {
@@ -149,12 +149,6 @@ class Document {
   void remove_ending();
   /// Inserts `sentences` before the title, such as the result of a check.
   void open_with(const std::vector<std::string>& sentences);
-  /// Adds the warnings about a command's inputs, but only to an HTML page. In a terminal, they are
-  /// printed to stderr instead.
-  void input_warnings(const std::vector<Note>& warnings) {
-    for (const Note& warning : warnings)
-      if (shows(Detail::kPage)) paragraph("Warning: " + warning.text);
-  }
   /// Adds a placeholder for the chart called `name`, which only an HTML page draws.
   void figure(std::string name) { add(Figure{std::move(name)}); }
   /// Starts a group of blocks, which ends at end_group(). In HTML, the group has the CSS class
