@@ -27,7 +27,7 @@ stepcast_test_group(fit SOURCES sim/apps/fit tools/*fit*.py tools/validation_tab
 stepcast_test_group(choose SOURCES sim/apps/choose
                     FOLDERS advice offers search stragglers study
                     SCRIPTS buying design_network networks one_bill projects purchases resized_networks
-                            safe_advice typed_values)
+                            safe_advice sweep typed_values)
 stepcast_test_group(rl SOURCES sim/apps/rl
                     FOLDERS generation rl
                     SCRIPTS rl)

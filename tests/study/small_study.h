@@ -10,17 +10,27 @@
 namespace stepcast {
 
 /// Returns options that restrict each search to a few plans.
-inline StudyOptions quick_options() {
-  StudyOptions options{.workers = 2};
+inline RowSearch quick_options(AnswerStore* store = nullptr) {
+  RowSearch options{.workers = 2, .store = store};
   options.options_for = [](const Scenario&) {
     return SearchOptions{.pattern = read_plan_pattern("pp 1, recompute none, micro_batch_size 1")};
   };
   return options;
 }
 
+inline JobSweep searched(JobSweep study, const RowSearch& how = quick_options()) {
+  search_rows(study, how, Library{STEPCAST_SOURCE_DIR});
+  return study;
+}
+
+inline std::string json_of(const JobSweep& sweep) { return to_json(sweep_answer(sweep)); }
+inline std::string table_text(const JobSweep& sweep) {
+  return to_text(document_of(sweep_answer(sweep), Detail::kUsual));
+}
+
 struct SmallStudy {
   ScratchFolder folder;
-  Study study;
+  JobSweep study;
   explicit SmallStudy(
       const std::string& vary = R"("num_gpus": [4, 8], "training.seq_len": [512, 1024, 2048])") {
     folder.write("s.json", R"({"model": {"name": "small", "num_layers": 4, "num_heads": 8,

@@ -15,8 +15,6 @@
 namespace stepcast {
 namespace {
 
-const Library kShipped{STEPCAST_SOURCE_DIR};
-
 class SqliteStore : public ::testing::Test {
  protected:
   void SetUp() override {
@@ -63,8 +61,7 @@ bool is_killed(Act act) {
 }
 
 TEST_F(SqliteStore, KilledWhereverItStandsAStudyEndsTheSame) {
-  const std::string expected =
-      study_json(small_.study, run_study(small_.study, kShipped, quick_options(), nullptr));
+  const std::string expected = json_of(searched(small_.study));
   const std::string file = small_.folder.path("answers.sqlite");
   std::size_t known = 0;
   for (int round = 0; round < 7; ++round) {
@@ -72,7 +69,7 @@ TEST_F(SqliteStore, KilledWhereverItStandsAStudyEndsTheSame) {
     EXPECT_TRUE(is_killed([&] {
                   const auto store = open_store(file);
                   Deadly deadly(*store, before ? 2 : 1, before);
-                  run_study(small_.study, kShipped, quick_options(), &deadly);
+                  searched(small_.study, quick_options(&deadly));
                 }) ||
                 known == 6);
     const std::size_t now = open_store(file)->all().size();
@@ -80,9 +77,7 @@ TEST_F(SqliteStore, KilledWhereverItStandsAStudyEndsTheSame) {
     known = now;
   }
   const auto store = open_store(file);
-  EXPECT_EQ(
-      study_json(small_.study, run_study(small_.study, kShipped, quick_options(), store.get())),
-      expected);
+  EXPECT_EQ(json_of(searched(small_.study, quick_options(store.get()))), expected);
 }
 
 // A limit on the size of files stands for a disk that is full: SQLite writes no further either way.
@@ -116,7 +111,7 @@ TEST_F(SqliteStore, LosesNoAnswerWhereTheDiskIsFull) {
 
 TEST_F(SqliteStore, AQuestionWhoseWorkerIsKilledIsAskedAgain) {
   const std::string mark = small_.folder.path("killed");
-  StudyOptions options{.workers = 2};
+  RowSearch options{.workers = 2};
   options.options_for = [&, parent = ::getpid()](const Scenario&) {
     if (::getpid() != parent && !std::filesystem::exists(mark)) {
       small_.folder.write("killed", "");
@@ -124,8 +119,8 @@ TEST_F(SqliteStore, AQuestionWhoseWorkerIsKilledIsAskedAgain) {
     }
     return quick_options().options_for({});
   };
-  for (const StudyAnswer& answer : run_study(small_.study, kShipped, options, nullptr))
-    EXPECT_TRUE(answer.answer) << answer.number;
+  const JobSweep study = searched(small_.study, options);
+  for (const SweepRow& row : study.rows) EXPECT_TRUE(row.answer) << row.failure;
   EXPECT_TRUE(std::filesystem::exists(mark));
 }
 

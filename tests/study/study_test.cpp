@@ -3,9 +3,11 @@
 #include <gtest/gtest.h>
 #include <stdlib.h>
 
+#include <algorithm>
+
 #include "sim/base/fingerprint.h"
 #include "sim/base/printed.h"
-#include "sim/base/quantity_text.h"
+#include "sim/base/text/human_text.h"
 #include "sim/predict/load/load_scenario.h"
 #include "sim/scenario/written_out.h"
 #include "tests/study/small_study.h"
@@ -29,49 +31,43 @@ class Memory : public AnswerStore {
 
 TEST(Study, AsksForEveryCombination) {
   const SmallStudy small;
-  ASSERT_EQ(small.study.num_questions(), 6u);
-  EXPECT_EQ(small.study.changes(0),
-            (std::vector<std::string>{"num_gpus=4", "training.seq_len=512"}));
-  EXPECT_EQ(small.study.changes(5),
-            (std::vector<std::string>{"num_gpus=8", "training.seq_len=2048"}));
+  ASSERT_EQ(num_combinations(small.study.fields), 6u);
+  EXPECT_EQ(combination(small.study.fields, 0), (TunedValues{"4", "512"}));
+  EXPECT_EQ(combination(small.study.fields, 5), (TunedValues{"8", "2048"}));
 }
 
 TEST(Study, AnswersAreThoseOfSearchesAlone) {
   const SmallStudy small;
-  const std::vector<StudyAnswer> answers =
-      run_study(small.study, kShipped, quick_options(), nullptr);
-  ASSERT_EQ(answers.size(), 6u);
+  const JobSweep study = searched(small.study);
+  ASSERT_EQ(study.rows.size(), 6u);
   SearchOptions fastest = quick_options().options_for({});
   fastest.within = 0;
   const SearchResult alone =
-      search({load_open_scenario(small.study.scenario, kShipped)}, fastest);  // the last question
-  const JsonDocument last = parse_json(*answers[5].answer, "answer");
-  EXPECT_NEAR(*last.root().member("step_time_s")->as_number(),
-              alone.plans.front().step_time.value(), 1e-11);
+      search({load_open_scenario(study.jobs[0].scenario, kShipped)}, fastest);  // the last row
+  EXPECT_NEAR(*study.rows[5].number("simulated.step_time_s"), alone.plans.front().step_time.value(),
+              1e-11);
 }
 
 TEST(Study, GoesOnWhereItStoppedAndEndsTheSame) {
   const SmallStudy small;
   Memory whole, stopped;
-  const std::string expected =
-      study_json(small.study, run_study(small.study, kShipped, quick_options(), &whole));
+  const std::string expected = json_of(searched(small.study, quick_options(&whole)));
   stopped.left = 3;
-  EXPECT_THROW(run_study(small.study, kShipped, quick_options(), &stopped), Error);
+  EXPECT_THROW(searched(small.study, quick_options(&stopped)), Error);
   EXPECT_EQ(stopped.answers.size(), 3u);
   stopped.left = 3;  // no question is asked again
-  EXPECT_EQ(study_json(small.study, run_study(small.study, kShipped, quick_options(), &stopped)),
-            expected);
+  EXPECT_EQ(json_of(searched(small.study, quick_options(&stopped))), expected);
   EXPECT_EQ(stopped.answers, whole.answers);
 }
 
 TEST(Study, ShardsTogetherAreTheWhole) {
   const SmallStudy small;
   Memory whole, merged;
-  run_study(small.study, kShipped, quick_options(), &whole);
+  searched(small.study, quick_options(&whole));
   for (std::size_t i = 0; i < 4; ++i) {
-    StudyOptions options = quick_options();
+    RowSearch options = quick_options(&merged);
     options.shard = {.index = i, .count = 4};
-    run_study(small.study, kShipped, options, &merged);
+    searched(small.study, options);
   }
   EXPECT_EQ(merged.answers, whole.answers);
 }
@@ -79,45 +75,32 @@ TEST(Study, ShardsTogetherAreTheWhole) {
 TEST(Study, AnswersToOtherInputsDoNotCount) {
   const SmallStudy small;
   Memory store;
-  run_study(small.study, kShipped, quick_options(), &store);
-  const auto unanswered = [&](const StudyOptions& options) {
-    int count = 0;
-    for (const StudyAnswer& answer : known_answers(small.study, kShipped, options, store))
-      count += answer.answer ? 0 : 1;
-    return count;
+  searched(small.study, quick_options(&store));
+  const auto unanswered = [&](const std::string& options) {
+    const JobSweep known =
+        searched(small.study, {.options_text = options, .store = &store, .only_reads_store = true});
+    return std::ranges::count_if(known.rows, [](const SweepRow& row) { return !row.answer; });
   };
-  EXPECT_EQ(unanswered({}), 0);
-  EXPECT_EQ(unanswered({.options_text = "goal energy"}), 6);
+  EXPECT_EQ(unanswered(""), 0);
+  EXPECT_EQ(unanswered("goal energy"), 6);
 }
 
-TEST(Study, KeepsTheAnswersOfAnEarlierVersion) {
+TEST(Study, ComputesTheAnswersOfAnEarlierReleaseAgainAndKeepsThem) {
   const SmallStudy small(R"("num_gpus": [4])");
-  const std::string inputs = write_out(small.study.scenario, kShipped, small.study.changes(0)).text;
-  for (const std::string version : {"0.1.0", "0.6.0", "0.7.0"}) {
-    Memory store;
-    const unsigned long long hash = fingerprint("\n" + version + "\n" + inputs);
-    store.answers[printed("num_gpus=4; %016llx", hash)] = "stored";
-    const StudyAnswer answer = run_study(small.study, kShipped, {}, &store).front();
-    EXPECT_EQ(answer.answer, "stored");
-    EXPECT_EQ(answer.earlier_version, version);
-  }
-}
-
-TEST(Study, KeepsAnswersWhoseKeysNameAScheduleFileWithoutItsRows) {
-  const SmallStudy small(R"("plan.schedule": ["passes.csv"])");
-  small.folder.write("passes.csv", "0F0,0B0\n");
-  std::string inputs =
-      write_out(small.study.scenario, kShipped, Changes{"plan.schedule=NAME"}).text;
-  inputs.replace(inputs.find("NAME"), 4, "passes.csv");
+  const std::string inputs =
+      write_out(small.study.jobs[0].scenario, kShipped, Changes{"num_gpus=4"}).text;
   Memory store;
-  const unsigned long long hash = fingerprint("\n0.7.0\n" + inputs);
-  store.answers[small.study.changes(0).front() + printed("; %016llx", hash)] = "stored";
-  EXPECT_EQ(known_answers(small.study, kShipped, {}, store).front().answer, "stored");
+  const unsigned long long hash = fingerprint("\n0.8.0\n" + inputs);
+  const std::string key = printed("num_gpus=4; %016llx", hash);
+  store.answers[key] = R"({"num_gpus": 5})";
+  EXPECT_EQ(searched(small.study, quick_options(&store)).rows[0].number("num_gpus"), 4);
+  EXPECT_EQ(store.answers.size(), 2u);
+  EXPECT_EQ(store.answers[key], R"({"num_gpus": 5})");
 }
 
 TEST(Study, MistakesAreSaidBeforeAnythingRuns) {
   const SmallStudy wrong(R"("plan.tq": [1, 2])");
-  EXPECT_THROW(run_study(wrong.study, kShipped, {}, nullptr), Error);
+  EXPECT_THROW(searched(wrong.study, {}), Error);
   EXPECT_THROW(SmallStudy(R"("num_gpus": 8)"), Error);
   EXPECT_THROW(SmallStudy(R"("num_gpus": [[8]])"), Error);
 }
@@ -125,10 +108,9 @@ TEST(Study, MistakesAreSaidBeforeAnythingRuns) {
 // A configuration without a feasible plan is recorded with its reason, and the study continues.
 TEST(Study, SaysWhyAQuestionHasNoPlan) {
   const SmallStudy large(R"("model.hidden_size": [1024, 65536])");
-  const std::vector<StudyAnswer> answers =
-      run_study(large.study, kShipped, quick_options(), nullptr);
-  EXPECT_EQ(*answers[1].answer, R"({"refused": "no plan fits in memory"})");
-  EXPECT_NE(answers[0].answer->find("step_time_s"), std::string::npos);
+  const JobSweep study = searched(large.study);
+  EXPECT_EQ(study.rows[1].answer->at("refused").text(), "no plan fits in memory");
+  EXPECT_TRUE(study.rows[0].number("expected_step_time_s"));
 }
 
 TEST(Shard, IsReadAndComesFromTheEnvironment) {
@@ -156,54 +138,51 @@ TEST(Shard, IsReadAndComesFromTheEnvironment) {
 
 TEST(Study, AnInvalidValueRejectsOnlyItsRowButAnInvalidOptionTheStudy) {
   const SmallStudy small(R"("model.num_heads": [7, 8])");
-  StudyOptions options = quick_options();
+  RowSearch options = quick_options();
   options.shard = {.index = 0, .count = 2};
-  EXPECT_TRUE(run_study(small.study, kShipped, options, nullptr)
-                  .at(0)
-                  .answer->starts_with(R"({"refused")"));
+  const JobSweep study = searched(small.study, options);
+  EXPECT_FALSE(study.rows.at(0).answer->at("refused").is_absent());
+  EXPECT_NE(table_text(study).find("num_heads"), std::string::npos);
   options.options_for = [](const Scenario&) {
     return SearchOptions{.pattern = read_plan_pattern("tq 1")};
   };
-  EXPECT_THROW(run_study(small.study, kShipped, options, nullptr), Error);
+  EXPECT_THROW(searched(small.study, options), Error);
   EXPECT_THROW(SmallStudy(R"("gpus": [8], "num_gpus": [4])"), Error);
 }
 
 TEST(Study, NamesTheSettingsThatAPlanNeeds) {
-  const ScratchFolder folder;
   // The logits of 65,536 tokens fit in memory only with a chunked loss.
-  const Study study{"long",
-                    folder.write("s.json", R"({"model": "llama3.2-1b", "topology": "h100",
-      "stack": "transformers", "num_gpus": 1,
-      "training": {"seq_len": 65536, "global_batch_size": 8}})"),
-                    {}};
-  StudyOptions options;
+  const JobSweep study =
+      load_study(R"({"vary": {"num_gpus": [1]}, "scenario": {"model": "llama3.2-1b",
+      "topology": "h100", "stack": "transformers",
+      "training": {"seq_len": 65536, "global_batch_size": 8}}})");
+  RowSearch options;
   options.options_for = [](const Scenario&) {
     SearchOptions quick;
     quick.effort = 0.02;
     quick.economies.assign(economies().begin(), economies().end());
     return quick;
   };
-  const std::string table = study_table(study, run_study(study, kShipped, options, nullptr));
+  const std::string table = table_text(searched(study, options));
   EXPECT_NE(table.find("training.loss=chunked"), std::string::npos) << table;
 }
 
 TEST(Study, TheRentIncludesANetworkWithAnHourlyPrice) {
   const SmallStudy small(R"("num_gpus": [16], "training.global_batch_size": [16],
       "topology.network_hardware.price_per_switch_hour": ["30 USD/h"])");
-  const auto answers = run_study(small.study, kShipped, quick_options(), nullptr);
-  const JsonValue answer = parse_json(*answers.at(0).answer, "answer").root();
-  ASSERT_TRUE(answer.member("network_per_trillion_tokens_usd"));
-  const Dollars all(*answer.member("rent_per_trillion_tokens_usd")->as_number() +
-                    *answer.member("network_per_trillion_tokens_usd")->as_number());
-  EXPECT_NE(study_table(small.study, answers).find(to_text(all)), std::string::npos);
-  EXPECT_NE(study_csv(small.study, answers).find("refused,network_per"), std::string::npos);
+  const JobSweep study = searched(small.study);
+  const SweepRow& row = study.rows.at(0);
+  ASSERT_TRUE(row.number("network_per_trillion_tokens_usd"));
+  const Dollars all(*row.number("rent_per_trillion_tokens_usd") +
+                    *row.number("network_per_trillion_tokens_usd"));
+  EXPECT_NE(table_text(study).find(money_text(all)), std::string::npos);
+  EXPECT_NE(to_csv(sweep_answer(study)).find(",network_per"), std::string::npos);
 }
 
 TEST(Study, CountsImagesAsImages) {
-  const Study study{"images", "live-resnet-1", {}};
-  const std::string table =
-      study_table(study, run_study(study, kShipped, quick_options(), nullptr));
-  EXPECT_NE(table.find("days/1 T images"), std::string::npos) << table;
+  const std::string table = table_text(
+      searched(load_study(R"({"scenario": "live-resnet-1", "vary": {"num_gpus": [1]}})")));
+  EXPECT_NE(table.find("1 B images"), std::string::npos) << table;
 }
 
 }  // namespace

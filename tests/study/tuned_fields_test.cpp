@@ -33,6 +33,20 @@ TEST(TunedFields, TheLastOneChangesFastest) {
   EXPECT_EQ(tuned_text(fields, all[3]), "a=2, b=x");
 }
 
+TEST(TunedFields, PairedValuesGoTogetherAndAreCrossedWithTheRest) {
+  std::vector<TunedField> fields = {read_tuned_field("a=1,2"), read_tuned_field("b=x,y,z"),
+                                    read_tuned_field("c=10,20")};
+  ASSERT_EQ(pair_fields(fields, {"a", "c"}), "");
+  const std::vector<TunedValues> all = all_combinations(fields);
+  EXPECT_EQ(std::set<TunedValues>(all.begin(), all.end()).size(), 6u);
+  for (const TunedValues& values : all) EXPECT_EQ(values[0] + "0", values[2]);
+  fields.push_back(read_tuned_field("d=1..100"));
+  for (const TunedValues& values : some_combinations(fields, 8, 3))
+    EXPECT_EQ(values[0] + "0", values[2]);
+  EXPECT_EQ(pair_fields(fields, {"a", "b"}),
+            "a has 2 values, but b has 3; give paired fields equally many");
+}
+
 /// The values are the midpoints of three equal log-scale bins of 1..1000: 10^0.5, 10^1.5, 10^2.5.
 TEST(TunedFields, ARangeIsSpreadByItsLogarithm) {
   const std::vector<TunedValues> some = some_combinations({read_tuned_field("a=1..1000")}, 3, 1);

@@ -116,10 +116,12 @@ class Questions(InAFolder):
         largest = max(size for size in fits if fits[size])
         self.assertIs(fits.get(largest + 1), False)
         self.assertLessEqual(len(fits), 10)  # Four of these find a safe batch and a small one.
-        self.assertEqual(tuning["notes"][0], f"batch_size={largest} is the largest that leaves 5 % of the memory free.")
+        notes = {note["code"]: note["text"] for note in tuning["coded_notes"]}
+        self.assertEqual(notes["largest_value"],
+                         f"batch_size={largest} is the largest that leaves 5 % of the memory free.")
         rows = {int(row["values"]["batch_size"]): row for row in tuning["predictions"]}
         self.assertIn("leaves less than 5 %", rows[largest + 1]["refused"])
-        safe = int(tuning["notes"][1].split()[0].partition("=")[2])
+        safe = int(notes["safer_value"].split()[0].partition("=")[2])
         self.assertLessEqual(rows[safe]["needed_bytes"], 0.85 * 80 * 2**30)
         self.assertGreater(safe, largest / 2)
         self.assertLess(int(tuning["predictions"][tuning["chosen"]]["values"]["batch_size"]), safe)

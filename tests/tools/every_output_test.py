@@ -56,7 +56,7 @@ FILE_OUTPUTS = {
     "predict job.json": OF_A_STEP + " --links --flows", "search job.json": OF_A_STEP, "predict ddp.json": "--output",
     "search job.json --tokens 1M --gpus 2 --offers quotes.csv": "--report --output --csv",
     "search job.json --vary nic_bandwidth=100Gb/s,400Gb/s": "--report --output --csv",
-    "search study.json --workers 1": "--csv --store", "explain job.json": "--report --csv",
+    "search study.json --workers 1": "--csv --report --store", "explain job.json": "--report --csv",
     "import auto run.sh --topology cluster.json": "--output",
     "export simgrid-platform cluster.json --gpus 8": "--output",
     "export launch tune.json --checkpoint a/b --dataset data.jsonl": "--output",
@@ -69,7 +69,8 @@ FILE_OUTPUTS = {
         "--output --report --csv",
     "collective cluster.json --max 1K": "--report --csv", "check job.json": "--report --csv",
     "compare trace.json trace.json": "--timeline --report --csv",
-    "tune job.json --set num_gpus=16 training.global_batch_size=16 --vary nic_bandwidth=1Gb/s,2Gb/s": "--report",
+    "tune job.json --set num_gpus=16 training.global_batch_size=16 --vary nic_bandwidth=1Gb/s,2Gb/s":
+        "--report --csv",
     "profile --transfer-from h200 --to B200-SXM-180GB": "--output",
     "profile --for live.json --rounds 2 --output /dev/null": "--report --csv",
     "collective --live --ranks 2 --min 1K --max 1K --rounds 2": "--write-profile",

@@ -56,7 +56,8 @@ VALUES: dict[str, Any] = {
     "--fidelity": "message", "--no-fold": "none", "--against": "pp 3", "--value-per-day": "1e7", "--deadline": "1h",
     "--budget": "1", "--confidence": "50", "--offers": "offers.json", "--topologies": "a100,b200",
     "--today": "2030-01-01", "--goal": "energy", "--fix": "micro_batch_size,zero_stage", "--free": "framework",
-    "--vary": "oversubscription=1,2", "--within": "900", "--headroom": "85", "--effort": "0.01", "--time-limit": "0",
+    "--vary": "oversubscription=1,2", "--pair": "rails,planes",
+    "--within": "900", "--headroom": "85", "--effort": "0.01", "--time-limit": "0",
     "--top": "1", "--why": "pp 2", "--csv": "out.csv", "--output": "out.json", "--checkpoint": "a/b",
     "--dataset": "a/c", "--steps": "7", "--store": "out.db", "--shard": "1/2", "--workers": "1", "--trials": "2",
     "--text": "lengths.txt", "--device": "cpu", "--row": "99", "--vendor": "amd",
@@ -160,7 +161,7 @@ class FlagPairs(unittest.TestCase):
         self.printed("search study.json --effort 0.02 --store s.db --shard 1/2 --workers 1")
         for command, flag in [(f"{self.SEARCH} --json", "--memory"),
                               (f"{self.SEARCH} --networks infiniband,ethernet", "--network tcp"),
-                              (f"{self.SEARCH} --networks infiniband,ethernet", "--allowance 9%"),
+                              (f"{self.SEARCH} --networks infiniband,ethernet", "--price 2"),
                               ("search study.json --effort 0.02 --store s.db --merge", "--shard 0/2"),
                               ("collective h100 --op sendrecv --max 8", "--protocol LL"),
                               ("export training-step job.json", "--tokens 1T"),

@@ -286,10 +286,6 @@ class Networks(unittest.TestCase):
         self.assertLess(rows[1]["simulated"]["step_time_s"], rows[0]["simulated"]["step_time_s"] / 2)
         self.assertEqual(rows[1]["switches"], 0)
 
-    def test_search_varies_only_the_network(self) -> None:
-        error = self.run_command("search", "job.json", "--vary", "plan.tp=1,2", code=2)
-        self.assertIn("varies only the network", error)
-
     def test_the_report_draws_a_faulty_leaf(self) -> None:
         self.run_command("predict", "job.json", "--set", "topology.fabric.nodes_per_leaf=1", "--slow", "leaf 21 = 4",
                          "--report", "step.html")

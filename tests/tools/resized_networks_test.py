@@ -54,7 +54,7 @@ class Comparisons(unittest.TestCase):
                            for command in (["tune"], ["search", *FIXED_PLAN]))
         for key in "network_price_usd", "server_price_usd", "switches", "transceivers", "changes":
             self.assertEqual([row[key] for row in tuned], [row[key] for row in searched], key)
-        self.assertEqual([row["warnings"] for row in tuned], [[]] * len(tuned))
+        self.assertNotIn("not buildable", " ".join(row.get("remarks", "") for row in tuned))
         return list(tuned)
 
     def assert_is_network(self, row: dict[str, Any], **fields: Any) -> None:
@@ -232,7 +232,8 @@ class Switches(Comparisons):
     def test_the_note_about_prices_follows_their_origins(self) -> None:
         def notes(**hardware: Any) -> str:
             self.describe(64, network_hardware=hardware)
-            return " ".join(self.answer("tune", "job.json", "--vary", "oversubscription=1,2")["networks"]["notes"])
+            answer = self.answer("tune", "job.json", "--vary", "oversubscription=1,2")
+            return " ".join(note["text"] for note in answer["coded_notes"])
 
         self.assertNotIn("Prices are", notes(**QUOTES))
         self.assertRegex(notes(prices={"qm9700": "1 USD"}), r"Prices are quoted for switches, (public|assumed)")

@@ -63,7 +63,8 @@ class AnswerNotes {
     constexpr std::size_t kMostNames = 3;
     const std::size_t count = entry.rows.size(), named = std::min(count, kMostNames);
     if (entry.is_general || count == row_names_.size()) return entry.note.text;
-    return fmt::format("{}{}: {}", fmt::join(std::span(entry.rows).first(named), ", "),
+    const char* const separator = entry.rows.front().find(',') == std::string::npos ? ", " : "; ";
+    return fmt::format("{}{}: {}", fmt::join(std::span(entry.rows).first(named), separator),
                        named < count ? fmt::format(" and {} more", count - named) : "",
                        entry.note.text);
   }

@@ -1,13 +1,15 @@
 #include "tools/cli/capture/script_tuning.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <bit>
 #include <cmath>
 #include <map>
+#include <memory>
 
 #include "sim/apps/choose/replicas/replica_search.h"
 #include "sim/base/plain_text.h"
-#include "sim/base/printed.h"
 #include "sim/scenario/written_out.h"
 #include "sim/stepcast.h"
 #include "sim/workload/recorded_step.h"
@@ -17,7 +19,8 @@ namespace stepcast::cli {
 namespace {
 
 constexpr std::string_view kFieldsOfCaptures =
-    "topology num_gpus stack placement prices collectives device_profile network_profile run "
+    "scenario topology num_gpus stack placement prices collectives device_profile network_profile "
+    "run "
     "data_loader gpu_speed_variation";
 
 bool is_script_argument(const TunedField& field) {
@@ -26,14 +29,14 @@ bool is_script_argument(const TunedField& field) {
 
 class ScriptVariants {
  public:
-  ScriptVariants(const std::string& scenario, const std::vector<TunedField>& fields,
-                 const Library& library)
-      : scenario_(scenario),
-        fields_(fields),
+  ScriptVariants(const JobSweep& sweep, const std::string& scenario, const Library& library)
+      : sweep_(sweep),
+        scenario_(scenario),
+        fields_(sweep.fields),
         library_(library),
         base_(load_scenario(scenario, library)),
         recipe_(remembered_recipe(base_.recorded->origin.file)) {
-    if (std::ranges::none_of(fields, is_script_argument)) {
+    if (std::ranges::none_of(fields_, is_script_argument)) {
       warn_if_outdated(base_);
       return;
     }
@@ -60,7 +63,7 @@ class ScriptVariants {
     for (std::size_t f = 0; f < fields_.size(); ++f)
       if (is_script_argument(fields_[f]))
         arguments.emplace_back(fields_[f].name, values[f]);
-      else
+      else if (fields_[f].name != kScenarioField)
         changes.push_back(fields_[f].name + "=" + values[f]);
     if (arguments.empty()) try {
         return {changes, load_changed_scenario(scenario_, library_, changes)};
@@ -85,11 +88,17 @@ class ScriptVariants {
                                           : std::min(needed_share(report), 1.0);
   }
 
-  double figure(const TunedValues& values, Goal goal) const {
-    return tuned_figure(predict(load(values).scenario).report, goal);
+  /// Returns the figure that the sweep's goal minimizes.
+  double figure(const TunedValues& values) const {
+    const Scenario scenario = load(values).scenario;
+    return row_figures(sweep_, scenario, predict(scenario).report)
+        .at(sweep_.compared_keys().of(sweep_.goal))
+        .number()
+        .value_or(HUGE_VAL);
   }
 
  private:
+  const JobSweep& sweep_;
   const std::string& scenario_;
   const std::vector<TunedField>& fields_;
   const Library& library_;
@@ -146,8 +155,8 @@ class RangeSearch {
 
   /// Finds the smallest power-of-two value of the script's argument that performs nearly as well as
   /// the value `largest`. Uses bisection.
-  void try_smaller(std::int64_t largest, const TuningOptions& options) {
-    const double enough = variants_.figure(with(largest), options.goal) * (1 + options.within);
+  void try_smaller(std::int64_t largest, double within) {
+    const double enough = variants_.figure(with(largest)) * (1 + within);
     const auto exponent = [](std::int64_t value) {
       return static_cast<int>(std::bit_width(static_cast<std::uint64_t>(value)));
     };
@@ -155,7 +164,7 @@ class RangeSearch {
       const int middle = (low + high) / 2;
       const std::int64_t value = std::int64_t{1} << middle;
       share_of(value);
-      const bool is_fast = variants_.figure(with(value), options.goal) <= enough;
+      const bool is_fast = variants_.figure(with(value)) <= enough;
       (is_fast ? high : low) = is_fast ? middle : middle + 1;
     }
   }
@@ -191,75 +200,64 @@ void require_whole_range(const TunedField& field, const std::vector<TunedField>&
                                        "such as batch-size=1..256; list the values of the others");
 }
 
-/// Adds a warning if all values give the same step time and memory, because the script may be
-/// ignoring the argument.
-void warn_of_equal_steps(Tuning& tuning) {
-  const auto is_like_first = [&](const TunedPrediction& tuned) {
-    const std::optional<Report>& first = tuning.predictions.front().report;
-    return first && tuned.report && tuned.report->step_time == first->step_time &&
-           tuned.report->memory.front().reserved == first->memory.front().reserved;
+/// Adds a row for each value that the search of the range `sweep.fields[field]` tries.
+void add_range_rows(JobSweep& sweep, std::size_t field,
+                    const std::vector<ScriptVariants>& variants) {
+  std::vector<TunedField> listed = sweep.fields;
+  const TunedField& range = sweep.fields[field];
+  require_whole_range(range, listed);
+  listed[field].values = {""};
+  for (const TunedValues& values : all_combinations(listed)) {
+    RangeSearch search(variants[sweep.row_with(values).job], values, field);
+    const auto label_of = [&](std::int64_t value) {
+      return tuned_text(listed, search.with(value));
+    };
+    if (const std::int64_t largest = search.find_largest(
+            std::llround(range.from), std::llround(range.to), 1 - sweep.headroom)) {
+      sweep.notes.push_back(assumption_note(
+          "largest_value", fmt::format("{} is the largest that leaves {:g} % of the memory free.",
+                                       label_of(largest), 100 * sweep.headroom)));
+      if (const std::int64_t safe = search.find_safe(largest); safe > 0 && safe < largest)
+        sweep.notes.push_back(warning_note(
+            "safer_value", fmt::format("{} is safer: it needs at most {:g} % of the memory.",
+                                       label_of(safe), 100 * kTightFrom)));
+      search.try_smaller(largest, sweep.within);
+    }
+    for (const auto& [value, share] : search.shares())
+      sweep.rows.push_back(sweep.row_with(search.with(value)));
+  }
+}
+
+/// Returns whether all rows have the same step time and memory, as if the script ignored them.
+bool has_equal_steps(const JobSweep& sweep) {
+  const auto step_of = [](const SweepRow& row) {
+    return std::pair(row.number("simulated.step_time_s"), row.number("reserved_memory_bytes"));
   };
-  if (tuning.predictions.size() > 1 && std::ranges::all_of(tuning.predictions, is_like_first))
-    tuning.notes.push_back(warning_note(
-        "same_step", "All values give the same step; check that the script reads them."));
+  return sweep.rows.size() > 1 && std::ranges::count(sweep.rows, step_of(sweep.rows.front()),
+                                                     step_of) == std::ssize(sweep.rows);
 }
 
 }  // namespace
 
-TunedScript tune_script(const std::string& scenario, const std::vector<TunedField>& fields,
-                        TuningOptions options, const Library& library,
-                        std::optional<double> headroom) {
-  options.shows_memory = true;
-  const ScriptVariants variants(scenario, fields, library);
-  options.load = [&](const TunedValues& values) { return variants.load(values).scenario; };
-  std::vector<TunedField> listed = fields;
-  const auto range = std::ranges::find_if(listed, &TunedField::is_range);
-  options.headroom = headroom.value_or(range == listed.end() ? 0 : SearchOptions().headroom);
-  std::vector<Note> notes;
-  if (range == listed.end()) {
-    options.combinations = all_combinations(fields);
-  } else {
-    require_whole_range(*range, fields);
-    range->values = {""};
-    const auto field = static_cast<std::size_t>(range - listed.begin());
-    for (TunedValues values : all_combinations(listed)) {
-      RangeSearch search(variants, std::move(values), field);
-      const auto label_of = [&](std::int64_t value) {
-        return tuned_text(fields, search.with(value));
-      };
-      if (const std::int64_t largest = search.find_largest(
-              std::llround(range->from), std::llround(range->to), 1 - options.headroom)) {
-        notes.push_back(assumption_note(
-            "largest_value",
-            label_of(largest) + printed(" is the largest that leaves %g %% of the memory free.",
-                                        100 * options.headroom)));
-        if (const std::int64_t safe = search.find_safe(largest); safe > 0 && safe < largest)
-          notes.push_back(warning_note(
-              "safer_value",
-              label_of(safe) +
-                  printed(" is safer: it needs at most %g %% of the memory.", 100 * kTightFrom)));
-        search.try_smaller(largest, options);
-      }
-      for (const auto& [value, share] : search.shares())
-        options.combinations.push_back(search.with(value));
-    }
-  }
-  Tuning tuning = tune(scenario, fields, options, library);
-  tuning.notes = std::move(notes);
-  for (const TunedPrediction& tuned : tuning.predictions)
-    if (tuned.report && tuned.report->facts->tokens == 0)
-      throw Error(ErrorKind::kUnsupported,
-                  "the model's inputs do not show the batch size, so settings cannot be compared");
-  const auto fastest = std::ranges::find(tuning.predictions, tuning.best, &TunedPrediction::figure);
-  tuning.notes.push_back(
-      assumption_note("best_value", tuned_text(fields, fastest->values) + " is the best by " +
-                                        std::string(name_of(options.goal)) + "."));
-  warn_of_equal_steps(tuning);
-  TunedScript result{std::move(tuning), {}};
-  for (const TunedPrediction& tuned : result.tuning.predictions)
-    result.changes.push_back(tuned.report ? variants.load(tuned.values).changes
-                                          : std::vector<std::string>());
-  return result;
+void predict_script_rows(JobSweep& sweep, const Library& library, std::optional<double> headroom) {
+  const auto variants = std::make_shared<std::vector<ScriptVariants>>();
+  for (const SweepJob& job : sweep.jobs) variants->emplace_back(sweep, job.scenario, library);
+  sweep.capture = [=](const SweepRow& row) {
+    return (*variants)[row.job].load(row.values).changes;
+  };
+  const auto range = std::ranges::find_if(sweep.fields, &TunedField::is_range);
+  sweep.headroom = headroom.value_or(range == sweep.fields.end() ? 0 : SearchOptions().headroom);
+  if (range != sweep.fields.end())
+    add_range_rows(sweep, static_cast<std::size_t>(range - sweep.fields.begin()), *variants);
+  predict_rows(sweep, library);
+  if (sweep.best)
+    sweep.notes.push_back(assumption_note(
+        "best_value", fmt::format("{} is the best by {}.",
+                                  tuned_text(sweep.fields, sweep.rows[*sweep.best].values),
+                                  name_of(sweep.goal))));
+  if (has_equal_steps(sweep))
+    sweep.notes.push_back(warning_note(
+        "same_step", "All values give the same step; check that the script reads them."));
 }
 
 }  // namespace stepcast::cli

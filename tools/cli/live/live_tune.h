@@ -10,7 +10,6 @@ namespace stepcast::cli {
 
 struct LiveTuning : TrialSearch {
   std::string device = "auto", text;
-  bool json = false;
 };
 
 /// Runs a hyperparameter search with real training, prints the results, and returns the exit code.

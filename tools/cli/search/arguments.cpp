@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "sim/apps/choose/study/tuning.h"
+#include "sim/apps/choose/study/sweep.h"
 #include "sim/base/output/output_path.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
@@ -64,12 +64,10 @@ void SearchArguments::declare(Options& options) {
            "fine-tuning search change the loss, batching, dtypes and optimizer that you have set")
       .separated_by(',')
       .one_of({"cp", "zero_stage", "schedule", "all", "framework", "training"});
-  options
-      .add("--vary", vary,
-           "compare networks by a field, such as oversubscription=1,2,4, "
-           "nic_bandwidth=200Gb/s,400Gb/s or "
-           "nvlink_domain=8,32, or a captured script by an argument, such as batch-size=1..256")
-      .may_repeat();
+  varied.declare(options,
+                 "search the plan for each value of a field, such as oversubscription=1,2,4, "
+                 "seq-len=4k,32k or scenario=a.json,b.json; for a capture, compare an argument of "
+                 "its script, such as batch-size=1..256");
   options
       .add("--networks", networks,
            "compare networks such as infiniband,ethernet, or ethernet=2.6M with a quote; also "
@@ -167,7 +165,9 @@ void SearchArguments::declare(Options& options) {
               "study: run only one shard, such as 3/64, into a separate store (default: set by a "
               "Slurm array, srun or mpirun)");
   options.add("--merge", merge, "study: merge the stores of all shards");
-  options.add("--workers", workers, "study: number of worker processes (default: one per CPU core)")
+  options
+      .add("--workers", workers,
+           "study or --vary: number of worker processes (default: one per CPU core)")
       .between(1, 4096);
   options.group(kJobGroup,
                 "--gpus --networks --design-network --shares --vendor --deadline --budget "
@@ -175,7 +175,7 @@ void SearchArguments::declare(Options& options) {
                 "--value-per-day --setup-time --min-rental");
   options.group(
       "Search",
-      "--goal --fix --free --vary --max-oversubscription --max-planes --within --headroom "
+      "--goal --fix --free --vary --pair --max-oversubscription --max-planes --within --headroom "
       "--effort --time-limit --exhaustive");
   options.group(kOutputGroup, "--variants --top --why --row");
   options.group("Studies", "--store --shard --merge --workers");
@@ -303,15 +303,6 @@ void SearchArguments::print_answer(Answer answer, std::optional<std::size_t> sel
                     {.is_long_work = true,
                      .names_later_file = is_saved && !json,
                      .is_whole = declared->is_given("--top") || variants});
-}
-
-void SearchArguments::print_answer(Document document, std::optional<std::size_t> selected,
-                                   const Workload& asked, const Scenario* trainer,
-                                   bool is_brief) const {
-  SearchArguments text = *this;
-  text.page = text.csv = "";
-  text.print_answer({.schema = "", .figures = {}, .document = [&](Detail) { return document; }},
-                    selected, asked, trainer, is_brief);
 }
 
 void SearchArguments::write_selected(const Workload& job,

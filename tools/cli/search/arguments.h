@@ -10,13 +10,14 @@
 #include "sim/apps/choose/design/design_search.h"
 #include "sim/question/workload.h"
 #include "tools/cli/common/output_arguments.h"
-#include "tools/cli/common/scenario_arguments.h"
+#include "tools/cli/common/sweep_arguments.h"
 
 namespace stepcast::cli {
 
 struct SearchArguments : OutputArguments {
   ScenarioArguments scenario;
-  std::vector<std::string> gpus, fixed, freed, vary, networks;
+  std::vector<std::string> gpus, fixed, freed, networks;
+  VaryArguments varied;
   std::string goal = "time";
   std::string why;
   double within = 5, headroom = 100 * SearchOptions().headroom, effort = 1;
@@ -62,8 +63,6 @@ struct SearchArguments : OutputArguments {
   /// With `is_brief`, further flags are named but not explained.
   void print_answer(Answer answer, std::optional<std::size_t> selected, const Workload& asked,
                     const Scenario* trainer = nullptr, bool is_brief = false) const;
-  void print_answer(Document document, std::optional<std::size_t> selected, const Workload& asked,
-                    const Scenario* trainer = nullptr, bool is_brief = false) const;
   /// Produces the outputs that the command-line flags request for `job`, the selected search
   /// result: writes its files and prints its launch script.
   void write_selected(const Workload& job, const LaunchOptions& launch_options) const;
@@ -76,14 +75,15 @@ int search_plans(const SearchArguments& arguments, const Library& library);
 int search_rl_settings(const SearchArguments& arguments, const Library& library);
 int search_clusters(const SearchArguments& arguments, const Library& library);
 int search_replicas(const SearchArguments& arguments, const Library& library);
-int search_networks(const SearchArguments& arguments, const Library& library);
+int search_sweep(const SearchArguments& arguments, const Library& library);
 int search_design(const SearchArguments& arguments, const Library& library);
-int search_script_arguments(const SearchArguments& arguments, const Library& library);
 int search_study(const SearchArguments& arguments, const Library& library);
 
 /// Returns whether the command compares several --topologies as clusters to buy, instead of pricing
 /// a training run on them. This requires a single GPU count, and no run length, deadline, budget or
 /// price quote. If the topologies have different GPUs, each must also have a server price.
 bool names_networks_alone(const SearchArguments& arguments, const Library& library);
+/// Returns whether every job of the command's sweep is a captured script.
+bool sweeps_captures(const SearchArguments& arguments, const Library& library);
 
 }  // namespace stepcast::cli

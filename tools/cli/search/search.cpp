@@ -55,14 +55,12 @@ constexpr SearchMode kReplicas = {
     {.name = "a comparison of clusters for a capture",
      .reads = {kScenarioFlags, kResult, kStepFiles, kPurchase, "--headroom --exhaustive"}},
     search_replicas};
-constexpr SearchMode kNetworks = {
-    {.name = "a comparison of networks",
+constexpr SearchMode kSweep = {
+    {.name = "a comparison of networks or other values",
      .reads = {kScenarioFlags, kResult, kStepFiles, kPlanSpace, kFixedPlan,
-               "--vary --networks --tokens --topologies --gpus --goal --csv --within --headroom "
-               "--time-limit --exhaustive"},
-     .unused_job_flags = kWholeRunFlags,
-     .advice = "networks are compared by their cost per token, for one number of GPUs"},
-    search_networks};
+               "--vary --pair --networks --tokens --topologies --gpus --goal --csv --within "
+               "--headroom --time-limit --exhaustive --workers"}},
+    search_sweep};
 constexpr SearchMode kDesign = {
     {.name = "the design of a network",
      .reads = {kScenarioFlags, kPlanSpace, kFixedPlan,
@@ -75,14 +73,15 @@ constexpr SearchMode kDesign = {
 constexpr SearchMode kScriptArguments = {
     {.name = "a comparison of a script's arguments",
      .reads = {kScenarioFlags,
-               "--vary --goal --within --headroom --json --verbose --report --csv --output --row"},
-     .unused_job_flags = "--tokens",
+               "--vary --pair --tokens --goal --within --headroom --json --verbose --report --csv "
+               "--output --row"},
      .advice = "ask that of a capture with the best arguments, which -o saves"},
-    search_script_arguments};
+    search_sweep};
 constexpr SearchMode kStudy = {
     {.name = "a study",
      .reads = {kPlanSpace,
-               "--goal --headroom --exhaustive --json --csv --store --shard --merge --workers"},
+               "--goal --headroom --exhaustive --json --verbose --report --csv --store --shard "
+               "--merge --workers"},
      .unused_job_flags = "--tokenizer",
      .advice = "change its scenario, list num_gpus and topology in its \"vary\", and write its "
                "results with --csv"},
@@ -100,12 +99,8 @@ const SearchMode& mode_of(const SearchArguments& arguments, const Library& libra
     throw Error(ErrorKind::kUnsupported,
                 "--networks is not supported for a capture or RL; predict it with --set "
                 "topology.fabric.routing=hashed for Ethernet");
-  if (!arguments.vary.empty() && asked.kind(library) == WorkloadKind::kRl)
-    throw Error(ErrorKind::kUnsupported,
-                "--vary is not supported for RL; predict each value with --set");
-  if (!arguments.vary.empty() || !arguments.networks.empty())
-    return kind_of(Draft(asked.name(), library)) == WorkloadKind::kCaptured ? kScriptArguments
-                                                                            : kNetworks;
+  if (!arguments.varied.vary.empty() || !arguments.networks.empty())
+    return sweeps_captures(arguments, library) ? kScriptArguments : kSweep;
   const bool compares_clusters = arguments.prices_a_run() || !arguments.topologies.empty() ||
                                  (asked.leaves_open("topology") && !asked.leaves_open("model"));
   switch (asked.kind(library)) {
@@ -116,7 +111,7 @@ const SearchMode& mode_of(const SearchArguments& arguments, const Library& libra
     case WorkloadKind::kDescribed:
       break;
   }
-  if (names_networks_alone(arguments, library)) return kNetworks;
+  if (names_networks_alone(arguments, library)) return kSweep;
   return compares_clusters ? kClusters : kPlans;
 }
 

@@ -354,7 +354,7 @@ bool asks_for_tuning(const std::vector<std::string>& words) {
 
 std::string command_meant_by(const std::vector<std::string>& words) {
   const std::string& typed = words[1];
-  if (is_listed(typed, "predict search sweep") && asks_for_tuning(words)) return "tune";
+  if (is_listed(typed, "predict sweep") && asks_for_tuning(words)) return "tune";
   if (is_listed(typed, "predict estimate simulate cost compare") && asks_for_search(words))
     return "search";
   if (is_listed(typed, "estimate simulate cost")) return "predict";

@@ -35,7 +35,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from stepcast.answers import Answer, Collective, Explanation, Networks, Offers, Plan, Plans, RlStep, Step, Study, Tuning
-from stepcast.worker import Paths, Scenario, StepcastError, StepcastWarning, Worker
+from stepcast.worker import Paths, Scenario, StepcastError, StepcastWarning, Varied, Worker
 
 __all__ = [
     "Answer",
@@ -58,6 +58,7 @@ __all__ = [
     "models",
     "predict",
     "search",
+    "tune",
 ]
 
 _lock = threading.Lock()
@@ -111,6 +112,15 @@ def search(
         scenario, gpus=gpus, goal=goal, free=free, fix=fix, within=within, top=top, tokens=tokens,
         deadline=deadline, budget=budget, confidence=confidence, topologies=topologies, offers=offers, **changes
     )
+
+
+def tune(scenario: Scenario | None = None, *, vary: Varied, **changes: Any) -> Tuning:
+    """Predicts each combination of the values in `vary`, such as {"tp": [1, 2]}, and keeps the rest of the plan.
+
+    search(vary=...) finds the best plan for each instead. In both, pair=["gpus", "gbs"] names the fields whose values
+    go together, and to_pandas() has a row for each combination.
+    """
+    return _worker().tune(scenario, vary=vary, **changes)
 
 
 def explain(scenario: Scenario | None = None, **changes: Any) -> Explanation:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import json
+import re
 from collections.abc import Sequence
 from typing import Any
 
@@ -39,6 +41,12 @@ def _mark_plans(value: Any) -> None:
         _mark_plans(inner)
 
 
+def _values_of(row: Answer) -> dict[str, Any]:
+    """Returns the varied fields of a row, with numbers and truth values in place of their text."""
+    return {field: json.loads(text) if re.fullmatch(r"-?(0|[1-9]\d*)(\.\d+)?([eE][-+]?\d+)?|true|false", text) else text
+            for field, text in row.get("values", {}).items()}
+
+
 class Result(Answer):
     """The answer of a command. It is displayed as the program prints it."""
 
@@ -61,8 +69,9 @@ class Result(Answer):
         `plan` is the plan's text. Needs pandas."""
         import pandas
 
-        return pandas.json_normalize([{**row.get("values", {}), **row, **row.get("plan", {}),
-                                       "plan": row.get("plan_text")} for row in self._rows()])
+        return pandas.json_normalize([
+            {**_values_of(row), **{key: value for key, value in row.items() if key != "values"}, **row.get("plan", {}),
+             "plan": row.get("plan_text")} for row in self._rows()])
 
 
 class Step(Result):
@@ -137,23 +146,27 @@ class Networks(Result):
 
 
 class Tuning(Result):
-    """The result of a search that varies the arguments of a captured script: one of `predictions` for each value."""
+    """The result of tune(), or of a search that varies more than the network: one of `predictions` for each
+    combination of values."""
 
     def _rows(self) -> Sequence[Answer]:
-        return list(self.predictions)
+        if not self.chooses_network:
+            return list(self.predictions)
+        return [Answer({**row, **network}) for row, network in zip(self.predictions, self.networks.candidates)]
 
     @property
-    def best(self) -> Answer:
-        """The recommended prediction."""
-        found: Answer = self._rows()[self.chosen]
-        return found
+    def best(self) -> Answer | None:
+        """The recommended row, or None if the rows are different jobs."""
+        chosen = (self.networks if self.chooses_network else self).get("chosen")
+        return None if chosen is None else self._rows()[chosen]
 
 
 class Study(Result):
-    """The result of a search with a study: one of `answers` for each question."""
+    """The result of a search with a study: one of `answers` for each combination of values."""
 
     def _rows(self) -> Sequence[Answer]:
-        return list(self.answers)
+        return [Answer({**{key: value for key, value in row.items() if key != "answer"}, **(row.answer or {})})
+                for row in self.answers]
 
 
 class Collective(Result):

@@ -64,6 +64,14 @@ def _text_of(value: Any) -> str:
     return os.fspath(value) if isinstance(value, os.PathLike) else str(value)
 
 
+def _varied_field(field: str, values: Any) -> str:
+    """Returns the argument of --vary. `values` may already be its text, such as "1..256"."""
+    if isinstance(values, str) or not isinstance(values, Iterable):
+        values = [values]
+    texts = (os.fspath(value) if isinstance(value, (str, os.PathLike)) else to_json(value) for value in values)
+    return f"{field}={','.join(texts)}"
+
+
 def _flag_words(keyword: str, value: Any, flags: Mapping[str, str]) -> list[str]:
     flag, opposite = flag_of(keyword), flag_of("no_" + keyword)
     if value is True:
@@ -85,6 +93,8 @@ def request_of(command: str, scenario: Any, keywords: Mapping[str, Any], flags: 
     folder = os.path.dirname(scenario) if isinstance(scenario, (str, os.PathLike)) else ""
     for keyword, given in keywords.items():
         value = _plain(given) if hasattr(given, "tolist") or isinstance(given, os.PathLike) else given
+        if keyword == "vary" and isinstance(value, Mapping):
+            value = [_varied_field(field, values) for field, values in value.items()]
         is_field = keyword in (*SHORTHANDS, *NAMED_PARTS)
         if folder and (is_field or isinstance(value, Mapping)):
             value = _beside(value, folder)
@@ -106,9 +116,10 @@ def request_of(command: str, scenario: Any, keywords: Mapping[str, Any], flags: 
 def scenario_keys(keywords: Mapping[str, Any], flags: Mapping[str, str]) -> dict[str, Any]:
     """Returns the keys of a scenario if the keywords spell one out, as those of predict(**json.load(file)) do. With
     only one of `plan` and `training`, a flag such as lora=True asks for the defaults of the command line instead."""
-    keys = {key: value for key, value in keywords.items() if key not in SHORTHANDS
+    keys = {key: value for key, value in keywords.items() if key not in (*SHORTHANDS, "vary")
             and (key in NAMED_PARTS or isinstance(value, Mapping) or flag_of(key) not in flags)}
-    others = set(keywords) - {*keys, *SHORTHANDS, "set", "profile", "measured", "measured_as", "fail_if", "tolerance"}
+    others = set(keywords) - {*keys, *SHORTHANDS, "set", "profile", "measured", "measured_as", "fail_if", "tolerance",
+                              "vary", "pair"}
     has_job_flag = any(keywords[key] is not False and flags[flag_of(key)] not in ("FILE", "FOLDER") for key in others)
     objects = {"plan", "training", "rl", "capture"} & set(keys)
     is_scenario = "stack" in keys and ("capture" in objects or len(objects) >= (2 if has_job_flag else 1))

@@ -16,12 +16,13 @@ import warnings
 from collections.abc import Mapping, Sequence
 from typing import Any, cast
 
-from stepcast.answers import Answer, Collective, Explanation, Plans, Step, result_of
+from stepcast.answers import Answer, Collective, Explanation, Plans, Step, Tuning, result_of
 from stepcast.flags import flag_of, request_of, scenario_keys, to_json
 from stepcast.program import BUNDLED_PROGRAM
 
 Scenario = str | os.PathLike[str] | Mapping[str, Any]
 Paths = str | os.PathLike[str] | Sequence[str | os.PathLike[str]]
+Varied = Mapping[str, Any] | str | Sequence[str]
 
 
 class StepcastError(Exception):
@@ -253,6 +254,9 @@ class Worker:
         options = dict(gpus=gpus, goal=goal, free=free, fix=fix, within=within, top=top, tokens=tokens)
         buying = dict(deadline=deadline, budget=budget, confidence=confidence, topologies=topologies, offers=offers)
         return cast(Plans, self._query("search", scenario, changes, **options, **buying))
+
+    def tune(self, scenario: Scenario | None = None, *, vary: Varied, **changes: Any) -> Tuning:
+        return cast(Tuning, self._query("tune", scenario, changes, vary=vary))
 
     def explain(self, scenario: Scenario | None = None, **changes: Any) -> Explanation:
         return cast(Explanation, self._query("explain", scenario, changes))

@@ -11,7 +11,6 @@
 #include "sim/apps/choose/offers/decision_text.h"
 #include "sim/apps/choose/offers/run_pricing.h"
 #include "sim/base/messages/audience.h"
-#include "sim/base/messages/message_json.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
@@ -149,7 +148,7 @@ Figures candidate_figures(const FabricComparison& comparison, std::size_t index)
                       {"remarks", unless_empty(fmt::to_string(fmt::join(remarks, "; ")))},
                       {"changes", candidate.changes},
                       plan_figures(candidate.plan),
-                      stepcast::row_name(short_name(candidate)),
+                      row_name(short_name(candidate)),
                       noted(fabric.gear.warnings),
                       noted(fabric.notes_on_parts),
                       noted(notes_of_row(fabric))});
@@ -303,21 +302,21 @@ std::vector<Note> fabric_notes(const FabricComparison& comparison) {
 }  // namespace
 
 Table variant_table(std::span<const Figures> rows, const std::vector<FigureColumn>& columns,
-                    std::optional<std::size_t> chosen, const std::string& remarks_title) {
+                    std::optional<std::size_t> chosen, const FigureColumn& last) {
   Table table = table_of(rows, columns);
-  const bool has_remarks = std::ranges::any_of(rows, [](const Figures& row) {
-    return !row.at("remarks").is_absent() || !row.at("refused").is_absent();
+  const bool has_remarks = std::ranges::any_of(rows, [&](const Figures& row) {
+    return !row.at(last.key).is_absent() || !row.at("refused").is_absent();
   });
   table.wraps = true;
   table.columns.emplace(table.columns.begin(), "row");
-  if (has_remarks) table.columns.push_back(text_column(remarks_title));
+  if (has_remarks) table.columns.push_back(text_column(last.title));
   for (std::size_t i = 0; i < rows.size(); ++i) {
     Table::Row& row = table.rows[i];
     const Datum number = rows[i].at("row"), refused = rows[i].at("refused");
     if (!refused.is_absent()) row.cells.resize(1);
     row.cells.insert(row.cells.begin(), number.is_absent() ? "-" : number.text());
     if (has_remarks)
-      row.cells.push_back((refused.is_absent() ? rows[i].at("remarks") : refused).text());
+      row.cells.push_back((refused.is_absent() ? rows[i].at(last.key) : refused).text());
     row.is_chosen = i == chosen;
     row.need = row.is_chosen ? Need::kEssential : Need::kMedium;
   }
@@ -391,17 +390,6 @@ void add_fabric_details(Document& document, const FabricComparison& comparison) 
   document.list(std::move(notes));
 }
 
-Document fabrics_document(const FabricComparison& comparison, Detail detail) {
-  Document document(detail);
-  add_fabrics_answer(document, comparison);
-  if (!document.shows(Detail::kVerbose)) return document;
-  document.begin_details();
-  document.shows(Detail::kPage) ? document.heading(fabrics_title(comparison))
-                                : document.title(fabrics_title(comparison));
-  add_fabric_details(document, comparison);
-  return document;
-}
-
 Figures fabrics_figures(const FabricComparison& comparison, std::span<const Figures> further) {
   std::vector<Figures> candidates;
   for (std::size_t i = 0; i < comparison.fabrics.size(); ++i)
@@ -416,26 +404,6 @@ Figures fabric_csv_row(const Figures& candidate) {
   return {{"network", candidate.at("name")},
           {"chosen", candidate.at("row").number() == 1.0},
           Figures(candidate)};
-}
-
-std::string fabric_csv(const FabricComparison& comparison) {
-  const Figures networks = fabrics_figures(comparison);
-  return csv_text(list_of(*networks.at("candidates").list(),
-                          [](const Datum& row) { return fabric_csv_row(*row.object()); }));
-}
-
-void write_fabrics(JsonWriter& json, const FabricComparison& comparison) {
-  write_members(json, {{"networks", fabrics_figures(comparison)}});
-}
-
-std::string fabric_json(const FabricComparison& comparison, const std::vector<Note>& warnings) {
-  JsonWriter json;
-  json.begin_object();
-  json.member("schema", "stepcast.networks/1");
-  write_warnings(json, warnings);
-  write_fabrics(json, comparison);
-  json.end_object();
-  return json.text();
 }
 
 }  // namespace stepcast

@@ -9,16 +9,16 @@
 #include "sim/apps/choose/offers/fabric_choice.h"
 #include "sim/base/answer/figures.h"
 #include "sim/base/document/document.h"
-#include "sim/base/json_writer.h"
 #include "sim/base/messages/note.h"
 
 namespace stepcast {
 
-/// Returns the table of a job's variants, with each one's "row", `columns` and "remarks". A variant
-/// that is "refused" has that reason after the first of `columns`. `chosen` is an index of `rows`.
+/// Returns the table of a job's variants, with each one's "row", `columns` and the text `last`. A
+/// variant that is "refused" has that reason after the first of `columns`. `chosen` is an index of
+/// `rows`.
 Table variant_table(std::span<const Figures> rows, const std::vector<FigureColumn>& columns,
                     std::optional<std::size_t> chosen,
-                    const std::string& remarks_title = "remarks");
+                    const FigureColumn& last = {"remarks", "remarks"});
 
 /// The text between a network's name and a warning that explains why it cannot be built.
 inline constexpr const char* kCannotBeBuilt = " cannot be built as described. ";
@@ -40,7 +40,6 @@ void add_fabrics_answer(Document& document, const FabricComparison& comparison,
 /// Appends the details to `document`: each network's hardware counts and parallelism plan, and
 /// notes on how the costs are computed.
 void add_fabric_details(Document& document, const FabricComparison& comparison);
-Document fabrics_document(const FabricComparison& comparison, Detail detail);
 
 /// Returns the 1-based table row of comparison.fabrics[index], which must have a prediction
 /// (`report`).
@@ -56,12 +55,5 @@ std::size_t fabric_colour(const FabricComparison& comparison, std::size_t index)
 Figures fabrics_figures(const FabricComparison& comparison, std::span<const Figures> further = {});
 /// The Answer::csv_row of "networks.candidates". It adds the columns "network" and "chosen".
 Figures fabric_csv_row(const Figures& candidate);
-
-std::string fabric_csv(const FabricComparison& comparison);
-
-/// Writes the member "networks" of the current JSON object.
-void write_fabrics(JsonWriter& json, const FabricComparison& comparison);
-/// Returns a JSON document with the member "networks" and the warnings about the inputs.
-std::string fabric_json(const FabricComparison& comparison, const std::vector<Note>& warnings);
 
 }  // namespace stepcast

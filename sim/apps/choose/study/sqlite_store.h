@@ -4,7 +4,7 @@
 #include <memory>
 #include <string>
 
-#include "sim/apps/choose/study/study.h"
+#include "sim/apps/choose/study/sweep.h"
 
 namespace stepcast {
 

@@ -1,21 +1,25 @@
 #include "sim/apps/choose/study/tuned_fields.h"
 
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
 #include <algorithm>
 #include <optional>
 #include <string_view>
 #include <utility>
 
+#include "sim/base/answer/figures.h"
 #include "sim/base/error.h"
 #include "sim/base/numerics/portable_math.h"
 #include "sim/base/numerics/random_draws.h"
-#include "sim/base/printed.h"
+#include "sim/base/plain_text.h"
 #include "sim/base/text/number_suffix.h"
 #include "sim/base/words.h"
 
 namespace stepcast {
 namespace {
 
-constexpr std::size_t kMaxCombinations = 100'000;
+constexpr std::size_t kMaxCombinations = 1'000'000;
 
 Error usage(const std::string& text, const std::string& why) {
   return {ErrorKind::kUsage, "--vary \"" + text + "\": " + why +
@@ -64,7 +68,8 @@ void shuffle(std::vector<Value>& values, RandomDraws& draws) {
 /// Returns the field's value at the quantile `position`, in (0, 1). A range is log-uniform.
 std::string value_at(const TunedField& field, double position) {
   if (field.is_range())
-    return printed("%.3g", field.from * exponential(position * natural_log(field.to / field.from)));
+    return fmt::format("{:.3g}",
+                       field.from * exponential(position * natural_log(field.to / field.from)));
   const double size = static_cast<double>(field.values.size());
   return field.values[static_cast<std::size_t>(position * size)];
 }
@@ -92,19 +97,58 @@ TunedField read_tuned_field(const std::string& text) {
   return field;
 }
 
-std::vector<TunedValues> all_combinations(const std::vector<TunedField>& fields) {
+std::string pair_fields(std::vector<TunedField>& fields, const std::vector<std::string>& names) {
+  const TunedField* first = nullptr;
+  for (const std::string& name : names) {
+    const auto field = std::ranges::find(fields, name, &TunedField::name);
+    if (field == fields.end() || field->is_range())
+      return fmt::format("\"{}\" is not varied over a list of values; pair some of {}", name,
+                         fmt::join(list_of(fields, &TunedField::name), ", "));
+    if (first == nullptr) first = &*field;
+    if (field->values.size() != first->values.size())
+      return fmt::format("{} has {}, but {} has {}; give paired fields equally many", first->name,
+                         counted(std::ssize(first->values), "value"), name, field->values.size());
+    field->is_paired = true;
+  }
+  return std::ranges::count_if(fields, &TunedField::is_paired) == 1
+             ? "names only one field; name at least two, whose values go together"
+             : "";
+}
+
+std::size_t num_combinations(const std::vector<TunedField>& fields) {
   require_distinct_fields(fields);
   std::size_t count = 1;
-  for (const TunedField& field : fields) {
-    count *= field.values.size();
+  for (bool has_pair = false; const TunedField& field : fields) {
+    if (field.is_range())
+      throw Error(
+          ErrorKind::kUsage,
+          fmt::format("--vary {0}: a range works only with tune --live; list the values, as "
+                      "in {0}=10,50,500, in order of preference",
+                      field.name));
+    if (!field.is_paired || !std::exchange(has_pair, true)) count *= field.values.size();
     if (count > kMaxCombinations)
-      throw Error(ErrorKind::kUsage, "--vary: more than " + std::to_string(kMaxCombinations) +
-                                         " combinations; vary fewer fields at once");
+      throw Error(ErrorKind::kUsage, "more than a million combinations; vary fewer fields at once");
   }
-  std::vector<TunedValues> all(count, TunedValues(fields.size()));
-  for (std::size_t i = 0; i < count; ++i)
-    for (std::size_t f = fields.size(), rest = i; f-- > 0; rest /= fields[f].values.size())
-      all[i][f] = fields[f].values[rest % fields[f].values.size()];
+  return count;
+}
+
+TunedValues combination(const std::vector<TunedField>& fields, std::size_t number) {
+  TunedValues values(fields.size());
+  std::optional<std::size_t> paired;
+  for (std::size_t f = fields.size(); f-- > 0;) {
+    const TunedField& field = fields[f];
+    const std::size_t size = field.values.size();
+    const std::size_t index =
+        field.is_paired && paired ? *paired : std::exchange(number, number / size) % size;
+    if (field.is_paired) paired = index;
+    values[f] = field.values[index];
+  }
+  return values;
+}
+
+std::vector<TunedValues> all_combinations(const std::vector<TunedField>& fields) {
+  std::vector<TunedValues> all(num_combinations(fields));
+  for (std::size_t i = 0; i < all.size(); ++i) all[i] = combination(fields, i);
   return all;
 }
 
@@ -120,10 +164,13 @@ std::vector<TunedValues> some_combinations(const std::vector<TunedField>& fields
     return all;
   }
   std::vector<TunedValues> some(count, TunedValues(fields.size()));
+  std::vector<std::size_t> paired;
   for (std::size_t f = 0; f < fields.size(); ++f) {
     std::vector<std::size_t> parts(count);
     for (std::size_t i = 0; i < count; ++i) parts[i] = i;
     if (f > 0) shuffle(parts, draws);
+    if (fields[f].is_paired && paired.empty()) paired = parts;
+    if (fields[f].is_paired) parts = paired;
     for (std::size_t i = 0; i < count; ++i)
       some[i][f] =
           value_at(fields[f], (static_cast<double>(parts[i]) + 0.5) / static_cast<double>(count));

@@ -1,15 +1,19 @@
-// Describes the scenario fields that `stepcast tune` varies, and enumerates or samples combinations
+// Describes the scenario fields that a sweep varies, and enumerates or samples combinations
 // of their values.
 #pragma once
 
 #include <cstddef>
 #include <cstdint>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "sim/base/error.h"
 
 namespace stepcast {
+
+/// The field whose values are whole scenarios.
+inline constexpr std::string_view kScenarioField = "scenario";
 
 struct TunedField {
   std::string name;  ///< a scenario field such as "plan.tp", or "learning_rate"
@@ -17,6 +21,7 @@ struct TunedField {
   /// to `to`.
   std::vector<std::string> values;
   double from = 0, to = 0;
+  bool is_paired = false;  ///< Paired fields take their first values together, then their second.
 
   bool is_range() const { return values.empty(); }
 };
@@ -29,8 +34,14 @@ TunedField read_tuned_field(const std::string& text);
 /// One combination to try: a value for each tuned field, in the order of the fields.
 using TunedValues = std::vector<std::string>;
 
-/// Returns all combinations of the fields' values, the last field changing fastest. No field may be
-/// a range.
+/// Pairs the fields called `names`. Returns the rule that they break, or "".
+std::string pair_fields(std::vector<TunedField>& fields, const std::vector<std::string>& names);
+
+/// Throws Error(kUsage) if a field is a range or is varied twice, or if there are too many.
+std::size_t num_combinations(const std::vector<TunedField>& fields);
+/// Returns one combination. In their numbering, the last field changes fastest, and paired fields
+/// count as the last of them.
+TunedValues combination(const std::vector<TunedField>& fields, std::size_t number);
 std::vector<TunedValues> all_combinations(const std::vector<TunedField>& fields);
 
 /// Returns at most `count` random combinations of the fields' values. If no field is a range, they

@@ -1,16 +1,15 @@
 #include "sim/apps/choose/study/varied_networks.h"
 
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
 #include <algorithm>
-#include <functional>
-#include <limits>
 #include <map>
 #include <set>
 #include <utility>
 
-#include "sim/apps/choose/offers/cluster_plans.h"
-#include "sim/apps/choose/search/training_changes.h"
-#include "sim/apps/choose/stragglers/slow_part.h"
 #include "sim/apps/choose/study/resizing/resizing.h"
+#include "sim/base/answer/figures.h"
 #include "sim/base/copy_json.h"
 #include "sim/base/messages/audience.h"
 #include "sim/base/plain_text.h"
@@ -23,14 +22,7 @@
 namespace stepcast {
 namespace {
 
-constexpr std::string_view kNvlinkDomain = "nvlink_domain", kNetworkField = "network";
-
-template <typename T, typename Text = std::identity>
-std::string comma_separated(const std::vector<T>& items, Text text_of = {}) {
-  std::string list;
-  for (const T& item : items) list += (list.empty() ? "" : ", ") + std::invoke(text_of, item);
-  return list;
-}
+constexpr std::string_view kNvlinkDomain = "nvlink_domain";
 
 /// Returns the "topology" member of a scenario in a form that load_topology() accepts: a name, a
 /// path or JSON text. Returns "" if the member is missing.
@@ -80,38 +72,6 @@ std::string value_label(const std::string& field, const std::string& value) {
   return is_listed(key, "topology nic_bandwidth") ? value : key + "=" + value;
 }
 
-/// Returns the factor by which a failed uplink lengthens the step, or nothing if the fabric has no
-/// uplink to spare or the fault cannot be simulated on it.
-std::optional<double> failed_uplink_slowdown(const Scenario& scenario) {
-  const SlowPart failed{.what = SlowPart::What::kUplink,
-                        .factor = std::numeric_limits<double>::infinity()};
-  try {
-    const SlowCluster slow = with_slow_parts(scenario, {}, {&failed, 1});
-    return std::max(
-        predict(slow.scenario, slow.options).report.step_time / predict(scenario).report.step_time,
-        1.0);
-  } catch (const Error& error) {
-    if (error.kind() != ErrorKind::kInput && error.kind() != ErrorKind::kUnsupported) throw;
-    return std::nullopt;
-  }
-}
-
-void require_network_fields(const std::vector<TunedField>& fields) {
-  for (const TunedField& field : fields) {
-    if (field.is_range())
-      throw Error(ErrorKind::kUsage,
-                  "--vary " + field.name + ": list the values, as in " + field.name + "=1,2,4");
-    if (field.name != kNvlinkDomain && field.name != kNetworkField && field.name != "topology" &&
-        !network_field_path(field.name).starts_with("topology."))
-      throw Error(ErrorKind::kUsage,
-                  "--vary " + field.name +
-                      ": a search varies only the network: network, oversubscription, routing, "
-                      "queue_pairs, "
-                      "nic_bandwidth, nvlink_domain or a path that starts with \"topology.\"; for "
-                      "other fields, use stepcast tune or a study");
-  }
-}
-
 }  // namespace
 
 std::string network_field_path(const std::string& name) {
@@ -124,6 +84,11 @@ std::string network_field_path(const std::string& name) {
       "oversubscription spine_oversubscription nodes_per_leaf nics_per_leaf leaves_per_pod rails "
       "routing uplinks queue_pairs channels_per_peer uplink_efficiency planes");
   return is_of_fabric ? "topology.fabric." + name : name;
+}
+
+bool is_network_field(const TunedField& field) {
+  return field.name == kNvlinkDomain || field.name == kNetworkField || field.name == "topology" ||
+         network_field_path(field.name).starts_with("topology.");
 }
 
 std::string network_field_value(const std::string& field, const std::string& value) {
@@ -143,6 +108,7 @@ VariedNetwork varied_network(const VariedScenario& varied, const Library& librar
   std::set<std::string> paths;
   for (std::size_t f = 0; f < fields.size(); ++f) {
     const std::string& name = fields[f].name;
+    if (name == kScenarioField) continue;
     const std::string change =
         network_field_path(name) + "=" + network_field_value(name, values[f]);
     if (!paths.insert(Override(change).path).second)
@@ -195,58 +161,15 @@ FabricComparison compare_networks(std::vector<FabricCandidate> candidates,
       if (fields[f].name == kNetworkField)
         candidate.quoted_price = read_named_network(all[i][f], fields.size()).price;
     }
-    candidate.label = comma_separated(labels);
+    candidate.label = fmt::to_string(fmt::join(labels, ", "));
     ++label_counts[candidate.label];
   }
   // A label can omit what distinguishes two values, such as the prices of two quotes.
   for (FabricCandidate& candidate : candidates)
     if (label_counts[candidate.label] > 1) candidate.label = candidate.name;
-  return compare_fabrics(std::move(candidates), comma_separated(fields, &TunedField::name), margin);
-}
-
-NetworkSearch search_networks(OfferQuestion question, const std::vector<TunedField>& fields,
-                              const Library& library, const std::vector<std::string>& sets) {
-  require_network_fields(fields);
-  const std::vector<TunedValues> all = all_combinations(fields);
-  const std::int64_t gpus = question.gpus.empty() ? 0 : question.gpus.front();
-  std::map<std::string, VariedNetwork> networks;
-  for (const TunedValues& values : all)
-    networks[tuned_text(fields, values)] =
-        varied_network({question.scenario, sets, gpus}, library, fields, values);
-  question.load = [&](const std::string& name, std::int64_t count) {
-    return load_changed_open_scenario(question.scenario, library, networks.at(name).changes, count);
-  };
-  std::vector<ClusterAnswer> answers;
-  ClusterPlans clusters(question, library, answers);
-  // Load every network first, so that an invalid value is reported before any search starts.
-  for (const TunedValues& values : all) clusters.load(tuned_text(fields, values), gpus);
-  for (const TunedValues& values : all) clusters.search(tuned_text(fields, values), gpus);
-  const bool compares_kinds = std::ranges::count(fields, kNetworkField, &TunedField::name) > 0;
-  std::vector<FabricCandidate> candidates;
-  NetworkSearch result;
-  for (const TunedValues& values : all) {
-    const std::string name = tuned_text(fields, values);
-    const ClusterAnswer& answer = answers[clusters.screen(name, gpus)];
-    FabricCandidate& candidate = candidates.emplace_back(fabric_candidate(answer));
-    candidate.changes = networks.at(name).changes;
-    candidate.notes = networks.at(name).notes;
-    std::vector<std::string>& chosen = result.changes.emplace_back(candidate.changes);
-    chosen.insert(chosen.end(), answer.economies.begin(), answer.economies.end());
-    if (!compares_kinds || !candidate.report) continue;
-    if (candidate.report->num_nodes == 1)
-      throw Error(ErrorKind::kUsage,
-                  "--networks: the job's " + counted(answer.num_gpus, "GPU") +
-                      " are in one node, and use no network; raise --gpus",
-                  {"--networks"});
-    if (question.now) question.now(name + ", with a failed uplink");
-    std::vector<std::string> planned = chosen;
-    planned.insert(planned.end(),
-                   {"num_gpus=" + std::to_string(answer.num_gpus), plan_setting(candidate.plan)});
-    candidate.failed_uplink =
-        failed_uplink_slowdown(load_changed_scenario(question.scenario, library, planned));
-  }
-  result.comparison = compare_networks(std::move(candidates), fields, all, question.fabric_margin);
-  return result;
+  return compare_fabrics(std::move(candidates),
+                         fmt::to_string(fmt::join(list_of(fields, &TunedField::name), ", ")),
+                         margin);
 }
 
 }  // namespace stepcast

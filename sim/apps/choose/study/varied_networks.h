@@ -2,13 +2,16 @@
 #pragma once
 
 #include <string>
+#include <string_view>
 #include <vector>
 
-#include "sim/apps/choose/offers/compare_offers.h"
+#include "sim/apps/choose/offers/fabric_choice.h"
 #include "sim/apps/choose/study/resizing/network_edit.h"
 #include "sim/apps/choose/study/tuned_fields.h"
 
 namespace stepcast {
+
+inline constexpr std::string_view kNetworkField = "network";
 
 /// A scenario whose fields are varied.
 struct VariedScenario {
@@ -19,6 +22,9 @@ struct VariedScenario {
 
 /// Expands a short field name, such as "rails", to its full path in a scenario.
 std::string network_field_path(const std::string& name);
+
+/// Returns whether `field` is the topology or a part of it, under any name.
+bool is_network_field(const TunedField& field);
 
 /// Converts a command-line value to scenario syntax: the oversubscription "2:1" becomes "2", and
 /// the NIC bandwidth "400G" becomes "400 Gb/s".
@@ -40,23 +46,5 @@ FabricComparison compare_networks(std::vector<FabricCandidate> candidates,
                                   const std::vector<TunedField>& fields,
                                   const std::vector<TunedValues>& all,
                                   std::optional<double> margin);
-
-struct NetworkSearch {
-  FabricComparison comparison;
-  /// For each network: its overrides, followed by the settings that its best plan adds to the
-  /// scenario.
-  std::vector<std::vector<std::string>> changes;
-};
-
-/// Builds a network for each combination of the fields' values, finds its best parallelism plan,
-/// and compares the networks. The best plan of each network is also tried on the other networks, so
-/// that errors in the search's estimates do not bias the comparison. If the field "network" is
-/// varied, each network is also simulated with a failed uplink.
-///
-/// `question` must have at most one GPU count, and its offers and limits are ignored. `sets` holds
-/// the user's overrides, as in VariedScenario. Throws Error(kUsage) if a field is a range or does
-/// not belong to the topology.
-NetworkSearch search_networks(OfferQuestion question, const std::vector<TunedField>& fields,
-                              const Library& library, const std::vector<std::string>& sets = {});
 
 }  // namespace stepcast

@@ -69,10 +69,6 @@ void add_price_plot(Page& page, const FabricComparison& comparison) {
   page.legend(legend);
 }
 
-std::string fabrics_page(const FabricComparison& comparison) {
-  return fabrics_page(comparison, fabrics_document(comparison, Detail::kPage));
-}
-
 std::string fabrics_page(const FabricComparison& comparison, const Document& document) {
   const FabricCandidate& chosen = comparison.fabrics[comparison.chosen].candidate;
   const auto add_plot_and_parts = [&](Page& page) {

@@ -14,11 +14,9 @@ namespace stepcast {
 /// "networks".
 void add_price_plot(Page& page, const FabricComparison& comparison);
 
-/// Returns the HTML page for a comparison of networks. This simulates a step on the chosen network
-/// several times, to find the time lost at each network level.
-std::string fabrics_page(const FabricComparison& comparison);
-/// Like the overload above, but takes the page's text from `document`, which must begin with a
-/// title and include the chart "networks".
+/// Returns the HTML page for a comparison of networks. `document` must begin with a title and
+/// include the chart "networks". This simulates a step on the chosen network several times, to find
+/// the time lost at each network level.
 std::string fabrics_page(const FabricComparison& comparison, const Document& document);
 
 }  // namespace stepcast

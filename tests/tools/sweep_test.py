@@ -1,0 +1,141 @@
+"""tune, search --vary and studies are one sweep, on the command line and in Python."""
+
+from __future__ import annotations
+
+import csv
+import importlib.util
+import json
+import os
+import pathlib
+import shlex
+import shutil
+import subprocess
+import sys
+import tempfile
+import unittest
+import warnings
+from typing import Any
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+PROGRAM = os.environ["STEPCAST_BINARY"]
+sys.path.insert(0, str(ROOT / "tools/python"))
+import stepcast  # noqa: E402
+
+JOB = {"model": "smollm2-135m", "topology": "dgx-h100", "num_gpus": 2, "stack": "megatron-core", "plan": {},
+       "training": {"global_batch_size": 8, "seq_len": 512}}
+# This stack was never fitted on an MI300X.
+UNFITTED = {**JOB, "topology": "mi300x-8x400", "stack": "torchtitan", "plan": {"zero_stage": 3}}
+QUICK = "--fix tp,pp,cp --effort 0.02"
+
+
+class Sweeps(unittest.TestCase):
+    def setUp(self) -> None:
+        self.folder = pathlib.Path(tempfile.mkdtemp())
+        self.addCleanup(shutil.rmtree, self.folder)
+        for name, job in ("a", JOB), ("b", {**JOB, "model": "gpt2"}), ("unfitted", UNFITTED):
+            (self.folder / f"{name}.json").write_text(json.dumps(job))
+
+    def text(self, command: str, code: int = 0) -> str:
+        done = subprocess.run([PROGRAM, *shlex.split(command)], cwd=self.folder, capture_output=True, text=True)
+        self.assertEqual(done.returncode, code, f"{command}\n{done.stderr}")
+        return done.stderr if code else done.stdout
+
+    def json(self, command: str) -> Any:
+        return json.loads(self.text(command + " --json"))
+
+    def csv(self, command: str) -> list[dict[str, str]]:
+        return list(csv.DictReader(self.text(command + " --csv -").splitlines()))
+
+    def entrances(self, scenario: str, vary: dict[str, list[Any]], pair: tuple[str, ...] = ()) -> list[str]:
+        """Returns the commands of one sweep: tune, search --vary and a study."""
+        study = {**({"scenario": scenario} if scenario else {}), "vary": vary, "pair": pair}
+        (self.folder / "study.json").write_text(json.dumps(study))
+        flags = " ".join(f"--vary {field}={','.join(map(str, values))}" for field, values in vary.items())
+        flags += f" --pair {','.join(pair)}" if pair else ""
+        return [f"tune {scenario} {flags}", f"search {scenario} {flags} {QUICK}", f"search study.json {QUICK}"]
+
+    def test_paired_values_go_together(self) -> None:
+        vary = {"num_gpus": [2, 4], "training.global_batch_size": [8, 16]}
+        for command in self.entrances("a.json", vary, tuple(vary)):
+            self.assertEqual([(row["num_gpus"], row["global_batch_size"]) for row in self.csv(command)],
+                             [("2", "8"), ("4", "16")], command)
+        vary["num_gpus"].append(8)
+        for command, code in zip(self.entrances("a.json", vary, tuple(vary)), (2, 2, 3)):
+            self.assertIn("num_gpus has 3 values, but training.global_batch_size has 2",
+                          " ".join(self.text(command, code).split()))
+
+    def test_different_jobs_have_no_winner(self) -> None:
+        for scenario, vary in ("", {"scenario": ["a.json", "b.json"]}), ("a.json", {"model": ["gpt2", "smollm2-135m"]}):
+            for command in self.entrances(scenario, vary):
+                answer = self.json(command)
+                self.assertTrue(answer["has_different_jobs"], command)
+                self.assertNotRegex(json.dumps(answer), r'"(chosen|relative_to_best)"')
+                self.assertNotRegex(self.text(command), r"Choose|Save|Predict it|> \d|best")
+                self.assertEqual(len({row["parameters"] for row in self.csv(command)}), 2)
+
+    def test_a_row_of_different_jobs_is_saved_only_by_its_number(self) -> None:
+        command = f"search --vary scenario=a.json,b.json {QUICK} -o saved.json"
+        self.assertIn("--row", self.text(command, 2))
+        row = self.json(command + " --row 2")["predictions"][1]
+        self.assertAlmostEqual(self.json("predict saved.json")["expected_step_time_s"], row["expected_step_time_s"])
+
+    def test_batch_sizes_are_compared_by_throughput_and_the_plan_is_accounted_for(self) -> None:
+        commands = self.entrances("a.json", {"training.global_batch_size": [2, 64]})
+        for command, word in zip(commands, ("kept", "searched", "searched")):
+            answer = self.json(command)
+            self.assertEqual((answer["is_plan_searched"], answer.get("chosen")),
+                             (word == "searched", None if "study" in command else 1))
+            self.assertIn(f"The plan was {word}", self.text(command))
+
+    def test_a_warning_reaches_every_format_also_from_a_store(self) -> None:
+        notes = self.json("predict unfitted.json")["coded_notes"]
+        warning, = (note["text"] for note in notes if note["code"] == "stack_beyond_fit")
+        commands = self.entrances("unfitted.json", {"training.seq_len": [512, 1024]})
+        commands[2] += " --store s.sqlite"
+        commands.append(f"search unfitted.json --gpus 16 --set training.global_batch_size=16 {QUICK} "
+                        "--vary nic_bandwidth=100Gb/s,400Gb/s")
+        for command in commands:
+            self.assertEqual(" ".join(self.text(command + " --report page.html").split()).count(warning), 1, command)
+            self.assertIn(warning.split('"')[-1][:30], (self.folder / "page.html").read_text())
+            self.assertIn(warning, self.json(command)["warnings"])
+            self.assertEqual([warning in row["warnings"] for row in self.csv(command)], [True, True])
+
+    def test_the_length_of_the_run_counts_as_in_predict(self) -> None:
+        run = self.json("predict a.json --tokens 1T")["run"]
+        command = "tune a.json --tokens 1T --vary plan.recompute=none,full"
+        self.assertEqual(self.json(command)["predictions"][0]["run"]["time_s"], run["time_s"])
+        self.assertIn(f" {run['time_s'] / 86400:,.0f} days", self.text(command))
+
+    def test_each_job_gets_the_price_of_its_network(self) -> None:
+        rows = self.csv("tune --vary scenario=a.json,b.json --gpus 16 --gbs 16 --vary network=infiniband,ethernet")
+        prices = [float(row["network_price_usd"]) for row in rows]
+        self.assertEqual(prices[:2], prices[2:])
+        self.assertNotEqual(prices[0], prices[1])
+
+    def python_results(self) -> list[Any]:
+        os.environ["STEPCAST_PROGRAM"] = PROGRAM
+        vary = {"training.seq_len": [512, 1024], "training.global_batch_size": [8, 4]}
+        with warnings.catch_warnings():
+            warnings.simplefilter("ignore")
+            return [stepcast.tune(JOB, vary=vary, pair=list(vary)),
+                    stepcast.search(JOB, vary=vary, pair=list(vary), effort=0.02),
+                    stepcast.search({"scenario": JOB, "vary": vary, "pair": list(vary)}, effort=0.02)]
+
+    def test_python_takes_dicts(self) -> None:
+        tuned, searched, study = self.python_results()
+        self.assertEqual((tuned.best, searched.best), (None, None))
+        self.assertEqual([row.plan for row in searched.predictions], [row.answer.plan for row in study.answers])
+        jobs = stepcast.tune(vary={"scenario": [JOB, self.folder / "b.json"]})
+        self.assertEqual([row["values"]["scenario"] for row in jobs.predictions], ["#1", str(self.folder / "b.json")])
+
+    @unittest.skipUnless(importlib.util.find_spec("pandas"), "needs pandas")
+    def test_a_data_frame_has_a_row_for_each_combination(self) -> None:
+        for result in self.python_results():
+            frame = result.to_pandas()
+            self.assertEqual(frame.iloc[:, :2].to_dict("list"),
+                             {"training.seq_len": [512, 1024], "training.global_batch_size": [8, 4]})
+            self.assertTrue((frame.expected_step_time_s > 0).all())
+
+
+if __name__ == "__main__":
+    unittest.main()

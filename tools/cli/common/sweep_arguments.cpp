@@ -1,0 +1,94 @@
+#include "tools/cli/common/sweep_arguments.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "sim/apps/html/pages/fabrics_page.h"
+#include "sim/base/plain_text.h"
+#include "sim/scenario/draft/rules.h"
+#include "sim/scenario/written_out.h"
+#include "tools/cli/common/output_arguments.h"
+#include "tools/cli/spelling/flag_spellings.h"
+
+namespace stepcast::cli {
+namespace {
+
+/// Returns whether plan.dp must be derived again. As with --set, that is so if a field changes the
+/// other degrees or the number of GPUs, unless the user has set plan.dp.
+bool outdates_dp(const std::vector<TunedField>& fields, const ScenarioSource& source,
+                 const Library& library) {
+  Draft varied(scenario_argument(source, library), library);
+  for (const TunedField& field : fields)
+    if (is_listed(field.name, "plan.tp plan.pp plan.cp plan.dp num_gpus"))
+      varied.set(field.name, "1");
+  clear_conflicts(varied, library);
+  return varied.is_given("plan.dp") && !varied.has("plan.dp") && !source.names("plan.dp");
+}
+
+}  // namespace
+
+Option& VaryArguments::declare(Options& options, const std::string& help) {
+  Option& varied = options.add("--vary", vary, help).may_repeat();
+  options
+      .add("--pair", pair,
+           "varied fields whose values go together instead of being crossed, such as gpus,gbs")
+      .separated_by(',')
+      .needs(varied);
+  return varied;
+}
+
+std::vector<TunedField> VaryArguments::fields(std::vector<TunedField> leading) const {
+  for (const std::string& text : vary) leading.push_back(read_tuned_field(text));
+  if (const std::string rule = pair_fields(leading, pair); !rule.empty())
+    throw Error(ErrorKind::kUsage, "--pair: " + rule, {"--pair"});
+  return leading;
+}
+
+SweptJobs sweep_of(std::vector<TunedField> fields, ScenarioArguments job, const Options& flags,
+                   const Library& library,
+                   const std::function<Workload(const ScenarioArguments&)>& resolve) {
+  const std::vector<std::string> names = take_scenarios(fields, job.name());
+  SweptJobs result{.sweep = {.fields = {}, .jobs = {}, .sets = job.set_values()}, .jobs = {}};
+  for (const std::string& name : names) {
+    const WorkloadKind kind = job.with(&Question::scenario, name).kind(library);
+    if (kind == WorkloadKind::kRl)
+      throw Error(ErrorKind::kUnsupported,
+                  "--vary is not supported for RL; `stepcast search` chooses its settings, and "
+                  "`stepcast predict --set` predicts one value");
+    result.is_captured &= kind == WorkloadKind::kCaptured;
+  }
+  // The names of a capture may be arguments of its script.
+  for (TunedField& field : fields)
+    if (!result.is_captured && field.name != kScenarioField)
+      field.name = field_meant_by(field.name);
+  for (const std::string& name : names) {
+    ScenarioArguments named = job.with(&Question::scenario, name);
+    // A job of flags needs a model and a topology for its defaults, even if they are varied.
+    for (const TunedField& field : fields)
+      if (is_listed(field.name, "model topology") && !field.is_range() &&
+          named.leaves_open(field.name))
+        named = named.with_flag("--" + field.name, field.values.front());
+    Workload workload = with_tokens(resolve(named), job.tokens());
+    if (workload.kind() == WorkloadKind::kDescribed &&
+        outdates_dp(fields, workload.source(), library))
+      workload = workload.with({"plan.dp=null"});
+    result.sweep.jobs.push_back(
+        {.scenario = scenario_argument(workload.source(), library), .draft = workload.source()});
+    result.jobs.push_back(std::move(workload));
+  }
+  result.sweep.compares_runs =
+      job.tokens() || flags.is_given("--samples") || flags.is_given("--epochs") ||
+      flags.is_given("--allowance") ||
+      std::ranges::any_of(fields, [](const auto& field) { return field.name.starts_with("run."); });
+  result.sweep.fields = std::move(fields);
+  return result;
+}
+
+Answer answer_with_page(const JobSweep& sweep) {
+  Answer answer = sweep_answer(sweep);
+  if (sweep.fabrics)
+    answer.page = [&](const Document& document) { return fabrics_page(*sweep.fabrics, document); };
+  return answer;
+}
+
+}  // namespace stepcast::cli
