@@ -4,7 +4,7 @@
 
 #include "sim/apps/choose/search/training_changes.h"
 #include "sim/apps/interop/exporters/launch.h"
-#include "sim/apps/rl/rl/rl_offers.h"
+#include "sim/apps/rl/rl/rl_search.h"
 #include "sim/apps/rl/verl/verl_export.h"
 #include "sim/base/quantity_text.h"
 #include "sim/scenario/draft/rules.h"

@@ -1,7 +1,7 @@
 // Compares each rewrite with what PyTorch has recorded for the script that was edited by hand.
 #include <gtest/gtest.h>
 
-#include "sim/apps/choose/advice/edited_script.h"
+#include "sim/apps/choose/advice/patch_check.h"
 #include "sim/workload/recorded_step.h"
 #include "tests/advice/stored_scripts.h"
 

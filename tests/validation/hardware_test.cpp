@@ -7,7 +7,6 @@
 
 #include "sim/apps/fit/validation/collective_validation.h"
 #include "sim/apps/fit/validation/kernel_validation.h"
-#include "sim/apps/fit/validation/table_runs.h"
 #include "sim/apps/fit/validation/tables/row_library.h"
 #include "sim/apps/fit/validation/validate.h"
 #include "sim/network/bench/collective_bench.h"

@@ -2,8 +2,6 @@
 
 #include <gtest/gtest.h>
 
-#include "sim/apps/fit/validation/tables/moe_rows.h"
-
 namespace stepcast {
 namespace {
 

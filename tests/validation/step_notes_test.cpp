@@ -1,6 +1,6 @@
-#include "sim/apps/fit/validation/tables/step_notes.h"
-
 #include <gtest/gtest.h>
+
+#include "sim/apps/fit/validation/tables/step_row.h"
 
 namespace stepcast {
 namespace {

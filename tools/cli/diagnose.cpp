@@ -5,7 +5,7 @@
 
 #include "sim/apps/html/pages/diagnosis_page.h"
 #include "sim/apps/interop/kineto/trace_files.h"
-#include "sim/apps/judge/diagnosis/diagnosis_report.h"
+#include "sim/apps/judge/diagnosis/diagnosis.h"
 #include "sim/apps/judge/diagnosis/measured_costs.h"
 #include "sim/apps/judge/runs/run_profiles.h"
 #include "sim/base/copy_json.h"

@@ -1,10 +1,10 @@
 // Replaces operator new and operator delete with versions that cache small freed blocks per thread.
 // Every block comes from malloc(), so any thread and any form of `delete` can free it.
-#include "tools/cli/common/block_cache.h"
-
 #include <array>
 #include <cstdlib>
 #include <new>
+
+#include "tools/cli/common/heap.h"
 
 namespace {
 

@@ -6,8 +6,6 @@
 #include <cstdlib>
 #include <utility>
 
-#include "tools/cli/common/block_cache.h"
-
 namespace stepcast::cli {
 
 void prepare_heap() {

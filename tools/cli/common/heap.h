@@ -8,4 +8,9 @@ namespace stepcast::cli {
 /// speed.
 void prepare_heap();
 
+/// Makes `new` and `delete` (block_cache.cpp) reuse up to 16 MiB of small freed blocks in the
+/// calling thread, except in sanitizer builds. A search would otherwise spend a fifth of its time
+/// in malloc() and free(). Call this function only once.
+void cache_small_blocks();
+
 }  // namespace stepcast::cli

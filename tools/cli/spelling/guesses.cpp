@@ -10,7 +10,6 @@
 #include "sim/base/words.h"
 #include "sim/scenario/resolve.h"
 #include "tools/cli/common/cluster_arguments.h"
-#include "tools/cli/common/cluster_names.h"
 #include "tools/cli/common/field_flags.h"
 #include "tools/cli/common/output.h"
 #include "tools/cli/spelling/flag_spellings.h"

@@ -5,7 +5,6 @@
 #include <set>
 #include <utility>
 
-#include "sim/apps/choose/advice/edited_script.h"
 #include "sim/apps/choose/advice/patch_check.h"
 #include "sim/base/error.h"
 #include "sim/base/numerics/portable_math.h"

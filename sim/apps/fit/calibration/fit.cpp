@@ -7,7 +7,6 @@
 #include <set>
 
 #include "sim/apps/fit/calibration/prepared_row_model.h"
-#include "sim/apps/fit/validation/tables/step_notes.h"
 #include "sim/apps/fit/validation/tables/step_row.h"
 #include "sim/apps/fit/validation/tables/step_scenario.h"
 #include "sim/apps/fit/validation/tables/step_stack.h"

@@ -7,7 +7,7 @@
 
 #include "sim/apps/fit/validation/collective_samples.h"
 #include "sim/apps/fit/validation/tables/data_tables.h"
-#include "sim/apps/fit/validation/tables/moe_rows.h"
+#include "sim/apps/fit/validation/tables/kernel_rows.h"
 #include "sim/apps/fit/validation/tables/row_library.h"
 #include "sim/network/bench/collective_bench.h"
 

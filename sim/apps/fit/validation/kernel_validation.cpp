@@ -5,7 +5,6 @@
 
 #include "sim/apps/fit/validation/tables/data_tables.h"
 #include "sim/apps/fit/validation/tables/kernel_rows.h"
-#include "sim/apps/fit/validation/tables/moe_rows.h"
 #include "sim/scenario/scenario.h"
 
 namespace stepcast {

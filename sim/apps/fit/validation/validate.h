@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "sim/apps/fit/validation/published_run.h"
 #include "sim/apps/fit/validation/validation.h"
 #include "sim/base/csv/csv.h"
 #include "sim/base/worker_pool.h"
@@ -62,5 +63,13 @@ struct ValidateOptions {
 /// Throws Error if `file` cannot be read or a built-in file is invalid.
 Validation validate(const std::string& file, const Library& library,
                     const ValidateOptions& options = {});
+
+// Turns the rows of a table of training runs into scenarios, which predict_runs() then scores.
+
+/// Returns a run for each row of a table of step times, throughputs or fine-tuning runs. If `stack`
+/// is not empty, every row is predicted with that software stack instead of the stack of its
+/// framework.
+std::vector<PublishedRun> table_runs(LedgerKind kind, const CsvTable& table, const Library& library,
+                                     const std::string& stack = "");
 
 }  // namespace stepcast

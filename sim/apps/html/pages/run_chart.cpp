@@ -7,7 +7,7 @@
 
 #include "sim/apps/html/drawing/chart.h"
 #include "sim/apps/html/pages/plot.h"
-#include "sim/apps/judge/verdict/history/history_report.h"
+#include "sim/apps/judge/verdict/history/run_history.h"
 #include "sim/base/numerics/statistics.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"

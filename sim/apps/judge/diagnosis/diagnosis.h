@@ -10,6 +10,7 @@
 
 #include "sim/apps/judge/diagnosis/causes.h"
 #include "sim/apps/judge/diagnosis/traced_run.h"
+#include "sim/base/answer/answer.h"
 #include "sim/base/messages/note.h"
 #include "sim/report/verdict.h"
 #include "sim/stepcast.h"
@@ -85,5 +86,11 @@ const RankTimeline& trace_of_rank(const TracedRun& run, std::int64_t rank);
 /// Breaks down the traced step, and finds the causes of lost time. Throws Error(kUsage) if
 /// `options.rank` has no trace, or does not exist in the prediction.
 Diagnosis diagnose(const TracedRun& run, const DiagnoseOptions& options = {});
+
+// The answer of `stepcast diagnose`.
+
+/// `diagnosis` must outlive the answer. Its document has placeholders for the charts "cards",
+/// "step" and "ranks".
+Answer diagnosis_answer(const Diagnosis& diagnosis);
 
 }  // namespace stepcast

@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <cmath>
 
-#include "sim/apps/judge/verdict/causes/ranking_report.h"
-#include "sim/apps/judge/verdict/history/history_report.h"
+#include "sim/apps/judge/verdict/causes/ranking.h"
+#include "sim/apps/judge/verdict/history/run_history.h"
 #include "sim/base/messages/audience.h"
 #include "sim/base/messages/message_json.h"
 #include "sim/base/plain_text.h"

@@ -12,7 +12,6 @@
 #include <vector>
 
 #include "sim/apps/rl/generation/decoder.h"
-#include "sim/apps/rl/generation/kv_cache.h"
 
 namespace stepcast {
 

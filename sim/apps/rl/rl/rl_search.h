@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "sim/apps/choose/offers/compare_offers.h"
 #include "sim/apps/choose/search/plan_pattern.h"
 #include "sim/apps/rl/rl/rl_prediction.h"
 #include "sim/apps/rl/rl/rl_work.h"
@@ -53,5 +54,12 @@ Document rl_search_document(const RlScenario& question, const std::vector<RlChoi
 
 /// Returns the figures "choices" and "chosen", the index of the recommended one.
 Figures rl_search_figures(const std::vector<RlChoice>& choices);
+
+// Chooses the cluster and the number of GPUs for an RL run.
+
+/// Compares GPU rental offers for an RL scenario, as compare_offers() does for ordinary training.
+/// For each offer, it doubles the GPU count as long as the result improves.
+OfferComparison compare_rl_offers(const OfferQuestion& question, const RlSearchOptions& options,
+                                  const Library& library);
 
 }  // namespace stepcast

@@ -8,7 +8,7 @@
 
 #include "sim/apps/interop/importers/fine_tuning/base_model.h"
 #include "sim/apps/interop/importers/model_identity.h"
-#include "sim/apps/rl/verl/verl_keys.h"
+#include "sim/apps/rl/verl/verl_settings.h"
 #include "sim/base/json_list.h"
 #include "sim/base/plain_text.h"
 #include "sim/plan/fields/fields.h"

@@ -3,9 +3,12 @@
 #include <algorithm>
 #include <set>
 #include <utility>
+#include <vector>
 
 #include "sim/apps/interop/importers/foreign_programs.h"
 #include "sim/apps/interop/shell/launcher.h"
+#include "sim/base/embedded_file.h"
+#include "sim/base/nearest_name.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/words.h"
 
@@ -165,6 +168,20 @@ void add_launcher_counts(const shell::Invocation& call, const shell::Unknowns& u
   }
 }
 
+constexpr EmbeddedFile kVerlSettings[] = {
+#include "verl_keys.inc"
+};
+
+std::vector<std::string> names_in(const std::string& group) {
+  static const JsonValue groups = *kVerlSettings[0].parsed().member("groups");
+  std::vector<std::string> names;
+  if (const auto lines = groups.member(group))
+    for (const JsonValue& line : lines->elements())
+      for (std::string& name : split_at(line.as_string().value_or(""), " "))
+        names.push_back(std::move(name));
+  return names;
+}
+
 }  // namespace
 
 void VerlSettings::set(std::string key, std::string value, int line) {
@@ -261,6 +278,21 @@ VerlSettings read_verl_script(const std::string& text, const std::string& file,
     }
   }
   return settings;
+}
+
+bool is_verl_key(const std::string& key) {
+  std::string group;
+  for (const std::string& part : split_at(key, ".")) {
+    if (std::ranges::count(names_in(group), part) > 0) return true;
+    group += (group.empty() ? "" : ".") + part;
+  }
+  return false;
+}
+
+std::optional<std::string> nearest_verl_name(const std::string& key) {
+  const std::size_t dot = key.rfind('.');
+  return nearest_name(key.substr(dot + 1),
+                      names_in(dot == std::string::npos ? "" : key.substr(0, dot)));
 }
 
 }  // namespace stepcast

@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -45,5 +46,15 @@ bool is_verl_script(const std::string& text);
 /// 0.
 VerlSettings read_verl_script(const std::string& text, const std::string& file,
                               std::map<std::string, std::string> given, std::int64_t run = 0);
+
+// Lists the configuration keys of verl's releases, to distinguish a misspelled key from a valid key
+// that the importer ignores.
+
+/// Returns whether a release of verl has `key`, given without the prefix "actor_rollout_ref.".
+bool is_verl_key(const std::string& key);
+
+/// Suggests a correction for a misspelled dotted `key`. For "a.b.c", returns the valid name under
+/// "a.b" that most resembles "c", or nullopt if none is similar.
+std::optional<std::string> nearest_verl_name(const std::string& key);
 
 }  // namespace stepcast

@@ -9,7 +9,6 @@
 #include "sim/apps/fit/calibration/kernels/kernel_fit.h"
 #include "sim/apps/fit/calibration/shipped/refits.h"
 #include "sim/apps/fit/validation/scenario_folder.h"
-#include "sim/apps/fit/validation/table_runs.h"
 #include "sim/apps/fit/validation/validate.h"
 #include "sim/base/file_io.h"
 #include "sim/base/plain_text.h"

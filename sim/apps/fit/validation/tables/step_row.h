@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -15,7 +16,7 @@
 namespace stepcast {
 
 /// A cell of a measurement table whose value was inferred from a phrase in the free-text `notes`
-/// column (step_notes.h).
+/// column.
 struct NotedCell {
   /// For example, the phrase "FlashAttention 2" gives the column "attention" the value "flash2".
   std::string phrase, column, value;
@@ -125,5 +126,31 @@ const PublishedSchedule* find_published(const std::string& name);
 /// model file that the row names, a similar built-in MoE model that supplies the sizes that the row
 /// omits, or null.
 std::string objections_to(const StepRow& row, const Model* base);
+
+// Supports measurement tables that give some settings as phrases in the free-text `notes` column,
+// as documented by released versions of stepcast. A recognized phrase is equivalent to a value in
+// the corresponding column.
+
+/// Fills in the settings of `row`, a row of a measurement table, from phrases in its notes, such as
+/// "FlashAttention 2". Lists those settings in StepRow::from_notes. A value in a table cell takes
+/// precedence over a phrase, except for `dense_layers` and `micro_batch_size`, where the phrase
+/// wins.
+void fill_cells_from_notes(StepRow& row);
+
+/// Warns the user about settings that were taken from a table's notes. Produces one warning per
+/// phrase, regardless of how many rows contain the phrase.
+class PhraseWarnings {
+ public:
+  void add(const StepRow& row);
+  std::vector<Note> notes() const;
+
+ private:
+  struct Use {
+    NotedCell first;
+    int first_line = 0;
+    std::int64_t rows = 0;
+  };
+  std::map<std::string, Use> uses_;  ///< keyed by phrase
+};
 
 }  // namespace stepcast

@@ -6,7 +6,7 @@
 #include "sim/apps/fit/calibration/nccl_tests.h"
 #include "sim/apps/judge/verdict/causes/gpu_samples.h"
 #include "sim/apps/judge/verdict/causes/related_runs.h"
-#include "sim/apps/judge/verdict/causes/split_readings.h"
+#include "sim/apps/judge/verdict/causes/symptoms.h"
 #include "sim/base/input/input_file.h"
 #include "sim/base/messages/problem_codes.h"
 #include "sim/base/plain_text.h"

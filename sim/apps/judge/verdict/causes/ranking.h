@@ -8,6 +8,8 @@
 #include <vector>
 
 #include "sim/apps/judge/verdict/measured_run.h"
+#include "sim/base/answer/figures.h"
+#include "sim/base/document/document.h"
 
 namespace stepcast {
 
@@ -58,5 +60,16 @@ struct CauseRanking {
 CauseRanking rank_causes(const MeasuredRuns& all, std::size_t run, const Library& library,
                          const std::function<void(const std::string& work)>& on_work = {},
                          const Verdict& checked = {});
+
+// Writes ranked causes for people and for programs.
+
+/// Adds the likeliest causes, what is ruled out, and the next measurement or the fix. At
+/// Detail::kUsual, this takes at most 13 lines.
+void add_causes(Document& document, const CauseRanking& ranking);
+
+/// Returns the likeliest cause with its chance, in one line; empty if there are no causes.
+std::string causes_summary(const CauseRanking& ranking);
+
+Figures cause_ranking_figures(const CauseRanking& ranking);
 
 }  // namespace stepcast

@@ -5,8 +5,10 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "sim/apps/judge/verdict/causes/step_state.h"
+#include "sim/apps/judge/verdict/measured_run.h"
 
 namespace stepcast {
 
@@ -73,5 +75,17 @@ inline double heavy_tailed_density(double score) {
 
 /// Returns `wording` with `value` in place of its "{}", if it has one.
 std::string with_value(std::string_view wording, const std::string& value);
+
+// Turns profiler traces into a measured split of the step, and such a split into symptoms.
+
+/// Reads the torch.profiler traces of a run of `scenario`, whose step takes `step_time` without the
+/// profiler. Throws the errors of read_traces() and join_traces(), and Error(kInput) for traces of
+/// another job.
+MeasuredSplit traced_split(const std::vector<std::string>& paths, const Scenario& scenario,
+                           Seconds step_time);
+
+/// Appends what `split` shows of a job with `ranks` ranks and the predicted state `healthy`.
+void add_split_readings(const MeasuredSplit& split, std::int64_t ranks, const StepState& healthy,
+                        std::vector<SymptomReading>& readings);
 
 }  // namespace stepcast

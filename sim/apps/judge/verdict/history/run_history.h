@@ -2,11 +2,14 @@
 #pragma once
 
 #include <optional>
+#include <string>
 #include <vector>
 
-#include "sim/apps/judge/verdict/history/level_changes.h"
 #include "sim/apps/judge/verdict/history/stall_groups.h"
+#include "sim/apps/judge/verdict/history/step_series.h"
 #include "sim/apps/judge/verdict/measured_run.h"
+#include "sim/base/answer/figures.h"
+#include "sim/base/document/document.h"
 
 namespace stepcast {
 
@@ -38,5 +41,18 @@ struct RunHistory {
 };
 
 RunHistory history_of(const MeasuredRun& run);
+
+// Formats the history of a measured run as text and as JSON.
+
+/// Adds labeled lines about slowdowns, stalls, the end of the run and its bill. At Detail::kUsual,
+/// there are at most five.
+void add_history_lines(Document& document, const MeasuredRun& run, const RunHistory& history);
+
+/// Returns a sentence such as "Steps take 35 % longer since step 1,201.", or "" if the run has no
+/// lasting slowdown.
+std::string slowdown_text(const RunHistory& history);
+
+/// Returns an absent value if there is neither a series nor a projection.
+Datum history_figures(const RunHistory& history);
 
 }  // namespace stepcast
