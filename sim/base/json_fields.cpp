@@ -147,13 +147,6 @@ void Fields::reject_value(const JsonValue& found, const std::string& rule) {
   problems_.add(std::move(problem));
 }
 
-void Fields::not_modelled(std::string_view key, std::int64_t none, std::string_view what) {
-  const std::int64_t value = integer(key, {}, none);
-  if (value != none)
-    reject_as_unsupported(key, "= " + std::to_string(value) + ": " + std::string(what) +
-                                   " is not modeled; leave it out");
-}
-
 std::optional<std::int64_t> Fields::read_integer(std::string_view key, IntegerRange range,
                                                  bool required) {
   FieldWatch::report(value_, {.key = key, .type = FieldRequest::Type::kInteger, .integers = range});

@@ -93,9 +93,6 @@ class Fields {
   void reject(std::string_view key, std::string message);
   /// The same of a value that is well said, and that stepcast cannot express.
   void reject_as_unsupported(std::string_view key, std::string message);
-  /// A whole number that the field knows and stepcast does not model: a value other than `none`,
-  /// which means that there is none of `what`, is rejected as unsupported.
-  void not_modelled(std::string_view key, std::int64_t none, std::string_view what);
   /// Keys that were never asked for become problems, with a suggestion. "$schema" and "comment" are
   /// always allowed.
   void finish();

@@ -6,7 +6,7 @@
 #include <iterator>
 #include <span>
 
-#include "sim/base/json_writer.h"
+#include "sim/base/answer/figures.h"
 #include "sim/base/quantity_text.h"
 #include "sim/plan/fields/fields.h"
 #include "sim/scenario/stack.h"
@@ -381,12 +381,8 @@ const std::vector<StackChoice>& stack_choices() {
 }
 
 void choose(Stack& stack, std::string_view key, std::string_view value) {
-  JsonWriter json;
-  json.begin_object();
-  json.member(key, value);
-  json.end_object();
   Problems problems;
-  Fields fields(parse_json(json.text(), "").root(), problems);
+  Fields fields(parse_json(json_text(Figures().add(std::string(key), value)), "").root(), problems);
   for (const StackChoice& choice : stack_choices())
     if (choice.key == key) choice.read(fields, stack);
   fields.finish();

@@ -189,11 +189,12 @@ ErrorKind kind_of_error(const std::string& text, const std::function<void(Fields
 }
 
 TEST(Fields, WhatIsNotModelledIsNoMistakeInTheFile) {
-  const auto read = [](Fields& f) { f.not_modelled("cp", 1, "context parallelism"); };
+  const auto read = [](Fields& f) {
+    if (f.integer("cp", {}, 1) != 1) f.reject_as_unsupported("cp", "above 1 is not modeled");
+  };
   EXPECT_EQ(problems_of("{}", read), "");
   EXPECT_EQ(problems_of("{\"cp\": 1}", read), "");
-  EXPECT_EQ(problems_of("{\"cp\": 2}", read),
-            "a.json:1:2: cp = 2: context parallelism is not modeled; leave it out");
+  EXPECT_EQ(problems_of("{\"cp\": 2}", read), "a.json:1:2: cp above 1 is not modeled");
   EXPECT_EQ(kind_of_error("{\"cp\": 2}", read), ErrorKind::kUnsupported);
   EXPECT_EQ(kind_of_error("{\"cp\": 2, \"unknown\": 1}", read), ErrorKind::kInput);
 }

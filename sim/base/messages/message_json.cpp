@@ -67,13 +67,4 @@ void write_warnings(JsonWriter& json, std::span<const Note> warnings) {
   write_coded_notes(json, "coded_notes", warnings);
 }
 
-void write_problem_values(JsonWriter& json, const Problem& problem) {
-  for (const char* key : {"code", "related", "fields", "remedies"})
-    write_members(json, {{key, problem_figures(problem).at(key)}});
-}
-
-void write_remedies(JsonWriter& json, std::span<const ProblemRemedy> remedies) {
-  write_members(json, {{"remedies", list_of(remedies, remedy_figures)}});
-}
-
 }  // namespace stepcast

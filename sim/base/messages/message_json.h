@@ -21,7 +21,5 @@ Figures remedy_figures(const ProblemRemedy& remedy);
 void write_members(JsonWriter& json, const Figures& figures);
 void write_coded_notes(JsonWriter& json, std::string_view key, std::span<const Note> notes);
 void write_warnings(JsonWriter& json, std::span<const Note> warnings);
-void write_problem_values(JsonWriter& json, const Problem& problem);
-void write_remedies(JsonWriter& json, std::span<const ProblemRemedy> remedies);
 
 }  // namespace stepcast

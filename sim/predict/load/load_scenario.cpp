@@ -176,11 +176,6 @@ Scenario load_scenario(const std::string& name_or_path, const Library& library) 
                        library);
 }
 
-bool is_captured_scenario(const std::string& name_or_path, const Library& library) {
-  return !name_or_path.empty() &&
-         open_own_or_named(name_or_path, library, &Library::scenario_file).root().member("capture");
-}
-
 OpenScenario load_open_scenario(const std::string& name_or_path, const Library& library,
                                 std::int64_t num_gpus) {
   return read_open_scenario(

@@ -31,9 +31,6 @@ Scenario read_scenario(const JsonValue& root, const Library& library,
 Scenario load_changed_scenario(const std::string& name_or_path, const Library& library,
                                std::span<const std::string> changes);
 
-/// Returns whether the scenario has a `capture` field. Does not load the capture file.
-bool is_captured_scenario(const std::string& name_or_path, const Library& library);
-
 /// Loads an "open" scenario, whose plan may be missing or infeasible. A caller that sets a plan
 /// must validate it with check_plan(). A nonzero `num_gpus` overrides the scenario's GPU count.
 OpenScenario load_open_scenario(const std::string& name_or_path, const Library& library,
