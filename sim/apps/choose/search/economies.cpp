@@ -4,7 +4,6 @@
 #include <memory>
 #include <utility>
 
-#include "sim/base/json_list.h"
 #include "sim/base/messages/audience.h"
 #include "sim/model/composition.h"
 #include "sim/model/parts.h"
@@ -133,10 +132,6 @@ std::string set_options(const std::vector<std::string>& settings) {
 
 std::string economies_text(const std::vector<std::string>& settings) {
   return " use" + set_options(settings) + "; they are slower or do not fit otherwise";
-}
-
-void write_economies(JsonWriter& json, const std::vector<std::string>& settings) {
-  if (!settings.empty()) write_list(json, "settings", settings);
 }
 
 std::span<const NamedSetting> named_settings() { return kNamedSettings; }

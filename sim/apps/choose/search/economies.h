@@ -8,7 +8,6 @@
 #include <string_view>
 #include <vector>
 
-#include "sim/base/json_writer.h"
 #include "sim/predict/repair/plan_repair.h"
 
 namespace stepcast {
@@ -35,9 +34,6 @@ std::string set_options(const std::vector<std::string>& settings);
 /// Returns the text " use --set ...; they are ...", which lists the memory-saving `settings` and
 /// explains why they are needed. Callers prepend a subject such as "The plans on 8 GPUs".
 std::string economies_text(const std::vector<std::string>& settings);
-
-/// Writes `settings` as the JSON array "settings". Writes nothing if the list is empty.
-void write_economies(JsonWriter& json, const std::vector<std::string>& settings);
 
 struct NamedSetting {
   std::string_view technical, plain;
