@@ -49,9 +49,13 @@ class Comparisons(unittest.TestCase):
         return json.loads(self.run_command(*arguments, "--json").stdout)
 
     def rows(self, varied: str, *more: str) -> list[dict[str, Any]]:
-        """Returns the rows of tune, which are buildable, after checking that search has the same networks."""
-        tuned, searched = (self.answer(*command, "job.json", "--vary", varied, *more)["networks"]["candidates"]
-                           for command in (["tune"], ["search", *FIXED_PLAN]))
+        """Returns the rows of tune, which are buildable, after checking that search has the same networks. Each row
+        gets the text of its notes."""
+        answers = [self.answer(*command, "job.json", "--vary", varied, *more)
+                   for command in (["tune"], ["search", *FIXED_PLAN])]
+        tuned, searched = (answer["networks"]["candidates"] for answer in answers)
+        for row in tuned:
+            row["notes"] = " ".join(note["text"] for note in answers[0]["coded_notes"] if row["name"] in note["rows"])
         for key in "network_price_usd", "server_price_usd", "switches", "transceivers", "changes":
             self.assertEqual([row[key] for row in tuned], [row[key] for row in searched], key)
         self.assertNotIn("not buildable", " ".join(row.get("remarks", "") for row in tuned))
@@ -166,7 +170,7 @@ class Switches(Comparisons):
         self.assert_is_network(slow, node={"nic_bandwidth": "200 Gb/s"},
                                network_hardware={"switch": "qm9700", "switch_price": "1 USD"})
         self.assert_is_network(fast, node={"nic_bandwidth": "800 Gb/s"})
-        self.assertIn("qm9700 has no ports of 800 Gb/s", fast["notes"][0])
+        self.assertIn("qm9700 has no ports of 800 Gb/s", fast["notes"])
 
     def test_links_between_routers_scale_with_the_nics(self) -> None:
         self.describe(256, network_hardware=QUOTES,
@@ -201,7 +205,7 @@ class Switches(Comparisons):
                 own, other = self.rows("network=infiniband,ethernet")
                 self.assert_is_network(own, network_hardware=hardware)
                 self.assert_is_network(other, **ethernet)
-                self.assertEqual("for another network" in other["notes"][0], bool(hardware))
+                self.assertEqual("for another network" in other["notes"], bool(hardware))
         alone = self.run_command("predict", "job.json", "--network", "ethernet", "--json")
         self.assertIn("switch is for another network", " ".join(alone.stderr.split()))
         self.assertEqual(json.loads(alone.stdout)["simulated"]["step_time_s"], other["simulated"]["step_time_s"])
@@ -216,7 +220,7 @@ class Switches(Comparisons):
         self.describe(64)
         _, other = self.rows("network=infiniband,ethernet", "--set", "topology.network_hardware.switch_price=1e6 USD")
         self.assertGreater(other["network_price_usd"], 1e6 * other["switches"])
-        self.assertIn("your switch_price is applied to another switch", other["notes"][0])
+        self.assertIn("your switch_price is applied to another switch", other["notes"])
 
     def test_a_rail_of_ethernet_is_hashed_if_it_needs_two_levels(self) -> None:
         hashed: dict[str, Any] = {"routing": "hashed", "queue_pairs": 16}
