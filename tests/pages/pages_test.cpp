@@ -207,7 +207,7 @@ TEST(Pages, TwoTracesAreLaidBesideEachOther) {
   };
   EXPECT_NEAR(width(0) / width(1), 3, 0.01);
   EXPECT_NEAR(width(2) / width(3), 1, 0.01);
-  EXPECT_STREQ(page.select_node("//td[.='gemm']/../td[5]").node().text().get(), "+200.0 %");
+  EXPECT_STREQ(page.select_node("//td[.='gemm']/../td[4]").node().text().get(), "+200.0 %");
 }
 
 TEST(Pages, CloseTicksOfPricesKeepTheirDigits) { EXPECT_EQ(money_label(1'234'500), "1.2345 M"); }

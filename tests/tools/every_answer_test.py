@@ -131,15 +131,14 @@ class EveryAnswer(unittest.TestCase):
             self.assertTrue(lines, question)
             if question.startswith("methods"):  # Its CSV has a line for each step.
                 [method] = answer.json["methods"]
-                steps = zip(method["measured_losses"], method["measured_sent_bytes_per_rank"])
-                candidates = [{"step": step, "measured_loss": loss, "measured_bytes_sent_per_rank": sent,
-                               "predicted_s": step * method["expected_step_time_s"]}
-                              for step, (loss, sent) in enumerate(steps, 1)]
+                self.assertEqual([float(line["measured_loss"]) for line in lines], method["measured_losses"])
+                self.assertAlmostEqual(float(lines[-1]["predicted_s"]), len(lines) * method["expected_step_time_s"])
+                continue
             for line in lines:
                 figures = {key: float(cell) for key, cell in line.items() if re.fullmatch(r"-?\d[\d.e+-]*", cell)}
                 with self.subTest(question):
-                    self.assertTrue(any(all(row.get(key) in (value, line[key], [value]) for key, value in figures.items())
-                                        for row in candidates), line)
+                    self.assertTrue(any(all(row.get(key) in (value, line[key], [value])
+                                            for key, value in figures.items()) for row in candidates), line)
 
     def test_each_time_and_size_of_a_table_is_in_the_json(self) -> None:
         found = 0

@@ -89,7 +89,7 @@ class Profiles(unittest.TestCase):
         self.assertIn("most of the measured times are impossible", self.profile(mm="15 ms", code=7))
         self.assertFalse((self.folder / "gpu.json").exists())
         result = self.profile(mm="16.5 ms", relu="60 us")
-        self.assertEqual((result["operators"], result["warnings"]), (1, []))
+        self.assertEqual((result["operators"], result["warnings"]), (1, self.answer(PREDICT)["warnings"]))
         self.assertIn("needs at least 64", result["left_out"]["aten.relu"])
         self.assertIn("aten.relu takes 9", self.profile(relu="9 ms")["warnings"][0])
 

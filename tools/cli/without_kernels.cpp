@@ -55,7 +55,7 @@ void add_profile(Options& options, std::function<int()>& run) {
     if (!transfer->to.empty()) return profile_from_files(*transfer, arguments->output);
     const bool is_capture =
         arguments->scenario.ends_with(".json") &&
-        kind_of(arguments->scenario, {}, find_library()) == WorkloadKind::kCaptured;
+        kind_of({arguments->scenario, find_library()}) == WorkloadKind::kCaptured;
     if (!is_capture) throw needs_kernels("profile");
     return profile_record(*arguments);
   };
