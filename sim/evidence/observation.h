@@ -81,7 +81,7 @@ struct Observation {
   double first_ratio = 0;
   std::string first_commit = {};
   /// For a run of the user's: its scenario and the hashes of the profiles that `time_ratio` holds
-  /// for, as JSON text (question/run_profiles.h). Empty in the files of releases up to 0.7.
+  /// for, as JSON text (apps/judge/runs). Empty in the files of releases up to 0.7.
   std::string inputs = {};
   /// Whether the user's run then ran out of memory, which makes `memory_ratio` a lower bound.
   bool out_of_memory = false;

@@ -23,7 +23,6 @@ struct Images;
 struct Objective;
 struct SequenceLengths;
 struct WeightOptions;
-using SmallerWeights = WeightOptions;  ///< the name that releases up to 0.6 use
 struct StagePlan;
 struct Teacher;
 

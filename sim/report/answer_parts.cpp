@@ -4,7 +4,6 @@
 #include <cmath>
 #include <functional>
 
-#include "sim/base/document/screen.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
@@ -154,19 +153,6 @@ void add_assumed_memory(Document& document, const WorkloadFacts& facts) {
     if (facts.memory_assumptions.at(i).topic != "allocator")
       text += (text.empty() ? "" : "; ") + facts.memory_summaries[i];
   if (!text.empty()) document.optional(Need::kMedium).line("assumes", text);
-}
-
-void add_warnings(Document& document, const std::vector<Note>& warnings) {
-  constexpr std::size_t kMaxLines = 6;
-  std::size_t shown = 0, lines = 0;
-  for (; shown < warnings.size(); ++shown) {
-    lines += screen_lines_of(wrap_text(warnings[shown].text, document.margin()));
-    if (shown > 0 && lines > kMaxLines && !document.shows(Detail::kVerbose)) break;
-    document.line("warning", warnings[shown].text);
-  }
-  if (shown < warnings.size())
-    document.line("warning",
-                  "--verbose shows " + std::to_string(warnings.size() - shown) + " more");
 }
 
 void add_share_bars(Document& document, std::vector<Share> shares) {

@@ -65,10 +65,6 @@ void add_run_line(Document& document, const Scenario& scenario, const Report& re
 /// line omits the settings that change these assumptions.
 void add_assumed_memory(Document& document, const WorkloadFacts& facts);
 
-/// Adds a line for each warning. A non-verbose document gets only the first few warnings, followed
-/// by the number that were omitted.
-void add_warnings(Document& document, const std::vector<Note>& warnings);
-
 /// Adds a bar chart of the step's time breakdown, with one bar for each of the largest `shares` and
 /// an "other" bar for the rest. The percentages add up to 100.
 void add_share_bars(Document& document, std::vector<Share> shares);

@@ -88,17 +88,13 @@ void add_ground(std::vector<Note>& notes, std::string_view code, std::string tex
 
 std::vector<Note> notes_of(const Scenario& scenario, const Report& report) {
   std::vector<Note> notes = report.notes;
+  // The report of a described job has this warning already, with more causes.
+  if (constexpr const char* kCode = "stack_beyond_fit";
+      std::ranges::count(notes, kCode, &Note::code) == 0)
+    add_ground(notes, kCode, unfitted_gpu_text(scenario, report));
   add_ground(notes, "exposed_gradients", exposed_gradients_text(report));
   add_ground(notes, "few_steps", few_steps_text(report));
   add_ground(notes, "partial_amd_node", partial_amd_node_text(scenario, report));
-  return notes;
-}
-
-std::vector<Note> unfitted_gpu_notes(const Scenario& scenario, const Report& report) {
-  std::vector<Note> notes;
-  if (constexpr const char* kCode = "stack_beyond_fit";
-      std::ranges::count(report.notes, kCode, &Note::code) == 0)
-    add_ground(notes, kCode, unfitted_gpu_text(scenario, report));
   return notes;
 }
 

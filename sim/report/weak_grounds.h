@@ -13,8 +13,4 @@ namespace stepcast {
 /// pass a scenario without a plan.
 std::vector<Note> notes_of(const Scenario& scenario, const Report& report);
 
-/// Returns a warning if the stack was fitted only on other GPU generations, unless `report` says so
-/// itself, as that of a described job does.
-std::vector<Note> unfitted_gpu_notes(const Scenario& scenario, const Report& report);
-
 }  // namespace stepcast

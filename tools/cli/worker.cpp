@@ -14,7 +14,6 @@
 #include <vector>
 
 #include "sim/base/json_fields.h"
-#include "sim/base/json_writer.h"
 #include "sim/base/messages/audience.h"
 #include "sim/base/messages/message_json.h"
 #include "tools/cli/commands.h"
@@ -135,9 +134,7 @@ int worker_command() {
   for (std::string line; read_request(requests, line);) {
     // A request without "folder" must not inherit the previous request's.
     std::filesystem::current_path(folder, gone);
-    JsonWriter json(JsonWriter::Layout::kOneLine);
-    Datum(response_to(line)).write(json);
-    print(json.text());
+    print(json_line(response_to(line)));
     publish_outputs();
     abort_if_interrupted();
   }

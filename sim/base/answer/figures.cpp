@@ -178,6 +178,12 @@ std::string json_text(const Datum& value) {
   return json.text();
 }
 
+std::string json_line(const Datum& value) {
+  JsonWriter json(JsonWriter::Layout::kOneLine);
+  value.write(json);
+  return json.text();
+}
+
 Table table_of(std::span<const Figures> rows, const std::vector<FigureColumn>& columns) {
   Table table{.columns = {}, .rows = std::vector<Table::Row>(rows.size())};
   for (const FigureColumn& column : columns) {

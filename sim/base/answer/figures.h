@@ -146,6 +146,7 @@ Datum written(const std::function<void(JsonWriter&)>& write);
 
 /// Returns `value` as a JSON document. A short list or object of plain values takes one line.
 std::string json_text(const Datum& value);
+std::string json_line(const Datum& value);  ///< the same document on one line
 
 /// A column that shows the figure at the path `key`. `format` replaces Datum::text() for numbers.
 struct FigureColumn {

@@ -1,5 +1,4 @@
-// Small parts of answers that have several tables or a text with a fixed layout, and of the
-// requests that commands send to other processes.
+// Small parts of answers that have several tables or a text with a fixed layout.
 #pragma once
 
 #include <cmath>
@@ -14,13 +13,6 @@ namespace stepcast {
 /// Returns `number`, or null for a NaN or an infinity, which JSON lacks.
 inline Datum finite_or_null(double number) {
   return std::isfinite(number) ? Datum(number) : nullptr;
-}
-
-/// Returns `value` as JSON on one line.
-inline std::string json_line(const Datum& value) {
-  JsonWriter json(JsonWriter::Layout::kOneLine);
-  value.write(json);
-  return json.text();
 }
 
 /// Returns an Answer::document that prints `text` unchanged. Only a page shows `title`. The text

@@ -51,20 +51,4 @@ Figures problem_figures(const Problem& problem) {
           {"remedies", list_of(problem.remedies, remedy_figures)}};
 }
 
-void write_members(JsonWriter& json, const Figures& figures) {
-  for (const Figure& figure : figures.all()) json.key(figure.key), figure.value.write(json);
-}
-
-void write_coded_notes(JsonWriter& json, std::string_view key, std::span<const Note> notes) {
-  write_members(json, {{std::string(key), list_of(notes, note_figures)}});
-}
-
-void write_warnings(JsonWriter& json, std::span<const Note> warnings) {
-  json.key("warnings");
-  json.begin_array();
-  for (const Note& warning : warnings) json.value(warning.text);
-  json.end_array();
-  write_coded_notes(json, "coded_notes", warnings);
-}
-
 }  // namespace stepcast

@@ -17,9 +17,4 @@ Note read_note(const JsonValue& figures);
 Figures problem_figures(const Problem& problem);
 Figures remedy_figures(const ProblemRemedy& remedy);
 
-/// These serve the commands that do not return an Answer yet.
-void write_members(JsonWriter& json, const Figures& figures);
-void write_coded_notes(JsonWriter& json, std::string_view key, std::span<const Note> notes);
-void write_warnings(JsonWriter& json, std::span<const Note> warnings);
-
 }  // namespace stepcast

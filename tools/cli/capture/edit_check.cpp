@@ -5,7 +5,7 @@
 #include <filesystem>
 #include <iterator>
 
-#include "sim/base/answer/plain_answer.h"
+#include "sim/base/answer/figures.h"
 #include "sim/base/file_io.h"
 #include "sim/base/input_guard.h"
 #include "sim/base/json_document.h"

@@ -9,7 +9,7 @@
 
 #include "sim/apps/choose/advice/script_patch.h"
 #include "sim/apps/choose/replicas/replica_search.h"
-#include "sim/base/answer/plain_answer.h"
+#include "sim/base/answer/figures.h"
 #include "sim/base/file_io.h"
 #include "sim/base/fingerprint.h"
 #include "sim/base/input_guard.h"

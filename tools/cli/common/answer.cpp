@@ -135,21 +135,6 @@ void add_next_command(Document& document, std::string label, std::vector<std::st
     document.optional(Need::kHigh).subtitle("More: " + more + ".");
 }
 
-std::string answer_text(const Document& document, const Notes& notes) {
-  std::size_t used_lines = 0;
-  for (const Note& note : notes.all()) used_lines += screen_lines_of(note_text(note));
-  return answer_text(document, used_lines);
-}
-
-std::string answer_text(const Document& document, std::size_t used_lines) {
-  // `used_lines` lines were already printed, which leaves less of the screen for the result. Cap
-  // that number, so that a long list of notes (such as for a folder of logs) does not crowd out the
-  // result.
-  constexpr std::size_t kMaxUsedLines = 8;
-  if (document.shows(Detail::kVerbose)) return to_text(document);
-  return to_screen(document, kScreenLines - std::min(used_lines, kMaxUsedLines));
-}
-
 std::string drop_runs_of_job(std::vector<std::string>& words, const ScenarioSource& job) {
   const auto names_no_job = [&](const MeasuredRun& run) {
     return run.is_of_job && !run.is_imported && run.name != job.name() &&

@@ -65,12 +65,6 @@ std::vector<std::string> plan_search_command(const Options& options, std::int64_
 void add_next_command(Document& document, std::string label, std::vector<std::string> words,
                       const std::string& more);
 
-/// Renders `document` as text. Unless the document is verbose, it is shortened to fit on one screen
-/// together with the output already printed. That output is given either as `notes` or as the line
-/// count `used_lines`.
-std::string answer_text(const Document& document, const Notes& notes);
-std::string answer_text(const Document& document, std::size_t used_lines);
-
 /// Removes --measured from `words`, a command for a variant of `job`, if a typed value or a log
 /// would count as a run of that variant. Returns the words to add to the command's label, or "".
 std::string drop_runs_of_job(std::vector<std::string>& words, const ScenarioSource& job);

@@ -18,7 +18,7 @@
 #include <thread>
 #include <utility>
 
-#include "sim/base/answer/plain_answer.h"
+#include "sim/base/answer/figures.h"
 #include "sim/base/copy_json.h"
 #include "sim/base/error.h"
 #include "sim/base/file_io.h"

@@ -5,7 +5,7 @@
 #include <functional>
 
 #include "sim/apps/interop/exporters/job_script.h"
-#include "sim/base/answer/plain_answer.h"
+#include "sim/base/answer/figures.h"
 #include "sim/base/copy_json.h"
 #include "sim/base/file_io.h"
 #include "sim/base/fingerprint.h"

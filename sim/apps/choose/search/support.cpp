@@ -31,7 +31,7 @@ bool is_supported(const Report& report) {
 }
 
 std::vector<Note> notes_of_choice(const Scenario& scenario, const Report& report) {
-  std::vector<Note> notes = unfitted_gpu_notes(scenario, report);
+  std::vector<Note> notes;
   const Training& training = scenario.training;
   if (!scenario.recorded && !training.formats.master_weights && !training.adapters &&
       size_of(training.precision) < 4)
