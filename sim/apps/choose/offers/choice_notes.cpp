@@ -195,7 +195,7 @@ std::vector<Note> prediction_notes(const OfferComparison& comparison, const Pric
   const Scenario scenario = with_economies(*answer.scenario, answer.economies);
   Report report = *answer.best->report;
   report.run = plan.bill.run;
-  std::vector<Note> notes = notes_of_choice(scenario, report);
+  std::vector<Note> notes = notes_of_choice(scenario);
   // Choices with further settings, such as those of RL, do not come from a plan search.
   if (!answer.settings.empty())
     std::erase_if(notes, [](const Note& note) { return note.code == kNoMasterWeightsCode; });

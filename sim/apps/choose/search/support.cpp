@@ -7,7 +7,6 @@
 #include "sim/apps/choose/search/ranking.h"
 #include "sim/base/messages/audience.h"
 #include "sim/base/printed.h"
-#include "sim/report/weak_grounds.h"
 
 namespace stepcast {
 namespace {
@@ -30,7 +29,7 @@ bool is_supported(const Report& report) {
           (report.evidence.nearest_is_own || !close_limit(report.regime)));
 }
 
-std::vector<Note> notes_of_choice(const Scenario& scenario, const Report& report) {
+std::vector<Note> notes_of_choice(const Scenario& scenario) {
   std::vector<Note> notes;
   const Training& training = scenario.training;
   if (!scenario.recorded && !training.formats.master_weights && !training.adapters &&
@@ -42,7 +41,7 @@ std::vector<Note> notes_of_choice(const Scenario& scenario, const Report& report
 }
 
 std::vector<Note> notes_of_found(const SearchResult& result, const FoundPlan& found) {
-  std::vector<Note> notes = notes_of_choice(result.questions[found.question], *found.report);
+  std::vector<Note> notes = notes_of_choice(result.questions[found.question]);
   if (!result.own || result.plans.empty() || !is_same_choice(found, result.plans.front()))
     return notes;
   const std::optional<FoundPlan>& own = result.own->found;

@@ -16,8 +16,8 @@ bool is_supported(const Report& report);
 
 inline constexpr const char* kNoMasterWeightsCode = "no_master_weights";
 
-/// Returns the warnings about a search's choice of GPUs and training settings that `report` lacks.
-std::vector<Note> notes_of_choice(const Scenario& scenario, const Report& report);
+/// Returns the warnings about the training settings that a search has chosen.
+std::vector<Note> notes_of_choice(const Scenario& scenario);
 
 /// Returns the warnings about `found`, a plan of `result` with a report, beyond those of its
 /// prediction.
