@@ -153,6 +153,13 @@ class EveryAnswer(unittest.TestCase):
                                         for value in known))
         self.assertGreater(found, 20)
 
+    def test_html_keeps_the_lines_of_a_fixed_layout_and_the_words_of_a_note(self) -> None:
+        table = stepcast.collective("h100", gpus=8, min="1M", max="2M")
+        self.assertIn(f"<pre>{table!r}\n</pre>", html.unescape(table._repr_html_()))
+        step = stepcast.predict(model="gpt2-small", topology="h100", gpus=1, tp=1, lora_r=16)
+        self.assertIn("\n", step.assumed)
+        self.assertIn(" ".join(step.assumed.split()), " ".join(html.unescape(step._repr_html_()).split()))
+
     def test_python_shows_the_terminals_text_and_issues_the_warning(self) -> None:
         job = self.folder / "job.json"
         for question, ask in {

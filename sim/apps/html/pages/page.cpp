@@ -79,8 +79,11 @@ std::string swatch(std::size_t colour) {
 }
 
 /// Returns `text` escaped for HTML, with no-break spaces that keep numbers and their units on one
-/// line.
-std::string prose(const std::string& text) { return xml_escaped(with_units_attached(text)); }
+/// line. A line break becomes a space.
+std::string prose(std::string text) {
+  std::ranges::replace(text, '\n', ' ');
+  return xml_escaped(with_units_attached(text));
+}
 
 /// Returns the HTML of a table row. `before` is inserted at the start of the first cell. `labels`
 /// has the column titles to show with the cells when a narrow screen displays the row as a card; it
@@ -181,7 +184,11 @@ void Page::end_section() {
 void Page::paragraph(const std::string& text) { body_ += "<p>" + prose(text) + "</p>\n"; }
 
 void Page::preformatted(const std::string& text) {
-  body_ += "<pre>" + xml_escaped(text) + "</pre>\n";
+  body_ += "<pre>";
+  // xml_escaped() replaces every control character, including a line break.
+  for (std::string_view rest = text; !rest.empty();)
+    body_ += xml_escaped(take_until('\n', rest)) + "\n";
+  body_ += "</pre>\n";
 }
 
 void Page::lead(const std::string& text) {
