@@ -160,6 +160,20 @@ class EveryAnswer(unittest.TestCase):
         self.assertIn("\n", step.assumed)
         self.assertIn(" ".join(step.assumed.split()), " ".join(html.unescape(step._repr_html_()).split()))
 
+    def test_the_csv_of_a_failed_check_has_the_failure(self) -> None:
+        def line_of(question: str, code: int) -> dict[str, str]:
+            done = subprocess.run([PROGRAM, *question.split(), "--csv", "-"], cwd=self.folder, capture_output=True,
+                                  text=True)
+            self.assertEqual(done.returncode, code, done.stderr)
+            return next(csv.DictReader(io.StringIO(done.stdout)))
+
+        # This run is inside the 90 % interval, but beyond the tolerance.
+        time = 1.1 * self.answers["predict job.json"].json["expected_step_time_s"]
+        line = line_of(f"validate job.json --measured {time:.4f}s --fail-if slower --tolerance 5%", 8)
+        self.assertEqual((line["inside"], line["time.outcome"]), ("false", "slower"))
+        (self.folder / "wrong.json").write_text(json.dumps({**JOB, "model": "no-such-model"}))
+        self.assertIn("no-such-model", line_of("check wrong.json", 3)["problems"])
+
     def test_python_shows_the_terminals_text_and_issues_the_warning(self) -> None:
         job = self.folder / "job.json"
         for question, ask in {

@@ -320,6 +320,12 @@ Figures checked_figures(const Checked& checked) {
           noted(checked_warnings(checked))};
 }
 
+/// A CSV omits lists of objects, so its row has the texts of the problems.
+Figures checked_csv_row(const Figures& file) {
+  const auto text_of = [](const Datum& problem) { return problem.object()->at("text"); };
+  return {file, {"problems", list_of(*file.at("problems").list(), text_of)}};
+}
+
 Document checked_document(const std::vector<Checked>& files, Detail detail) {
   Document document(detail);
   document.page_title("Checked files");
@@ -362,7 +368,8 @@ int check_command(std::vector<std::string> files, const ScenarioArguments& job,
   print_answer({.schema = "stepcast.check/2",
                 .figures = {{"files", list_of(checked, checked_figures)}},
                 .rows = "files",
-                .document = [&](Detail detail) { return checked_document(checked, detail); }},
+                .document = [&](Detail detail) { return checked_document(checked, detail); },
+                .csv_row = checked_csv_row},
                formats, {.is_whole = true});
   if (!first_kind) return 0;
   if (formats.json) return static_cast<int>(*first_kind);

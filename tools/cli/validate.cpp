@@ -219,6 +219,7 @@ int validate_command(ValidateArguments& arguments, const Options& options) {
   if (!arguments.scenarios.empty()) write_scenarios(arguments, validation);
   Answer answer = validation_answer(validation, arguments.rows);
   answer.figures.add({judgement_figures(judgement), assessment_figures(runs)});
+  if (!shows_table) answer.rows = "verdicts";
   answer.document = [&, table = answer.document](Detail detail) {
     if (!runs.empty() && (!shows_table || detail == Detail::kPage))
       return verdict_document(runs, detail);
