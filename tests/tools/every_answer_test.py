@@ -174,6 +174,20 @@ class EveryAnswer(unittest.TestCase):
         (self.folder / "wrong.json").write_text(json.dumps({**JOB, "model": "no-such-model"}))
         self.assertIn("no-such-model", line_of("check wrong.json", 3)["problems"])
 
+    def test_a_table_has_no_warning_about_a_field_that_stepcast_has_filled_in(self) -> None:
+        header, *rows = (ROOT / "tests/validation/published_finetune_sample.csv").read_text().splitlines()
+        (self.folder / "table.csv").write_text("\n".join([header, *(row for row in rows if row.startswith("fms-002"))]))
+        answer = json.loads(subprocess.check_output([PROGRAM, "validate", "table.csv", "--json"], cwd=self.folder))
+        self.assertEqual((answer["predicted"], answer["warnings"]), (1, []))
+
+    def test_the_probes_of_a_capture_have_its_warning(self) -> None:
+        job = {"capture": {"file": str(ROOT / "tests/advice/records/decoder-none.capture.gz")},
+               "topology": "dgx-a100-80g", "num_gpus": 1, "stack": "pytorch"}
+        (self.folder / "captured.json").write_text(json.dumps(job))
+        answer = Formats("probe captured.json -o probes", self.folder)
+        self.assertIn("guessed_value", [note["code"] for note in answer.json["coded_notes"]])
+        self.assertIn("only real training knows", " ".join(answer.text.split()))
+
     def test_python_shows_the_terminals_text_and_issues_the_warning(self) -> None:
         job = self.folder / "job.json"
         for question, ask in {

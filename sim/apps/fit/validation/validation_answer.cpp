@@ -28,7 +28,12 @@ Figures accuracy_figures(const auto& rows) {
           {"interval_coverage", null_unless(rows.error.rows > 0, rows.interval_coverage)}};
 }
 
-Figures predicted_row_figures(const RowAnswer& row) {
+/// `is_of_table` is set if stepcast has made the row's scenario from the cells of a table.
+Figures predicted_row_figures(const RowAnswer& row, bool is_of_table) {
+  std::vector<Note> notes = row.notes;
+  // The row's job did run, and the user has no scenario in which to change the field.
+  if (is_of_table)
+    std::erase_if(notes, [](const Note& note) { return note.code == "framework_cannot_run"; });
   Figures figures = {{"id", row.id},
                      {"measured_s", or_null(row.measured_s)},
                      {"predicted_s", or_null(row.predicted_s)},
@@ -47,7 +52,7 @@ Figures predicted_row_figures(const RowAnswer& row) {
                       {"verdict", row.verdict ? verdict_figures(*row.verdict) : Datum()},
                       {"assumptions", when(!row.assumptions.empty(), note_texts(row.assumptions))},
                       row_name(row.id),
-                      noted(row.notes)});
+                      noted(notes)});
 }
 
 std::string percent(double fraction) { return fmt::format("{:.1f} %", 100 * fraction); }
@@ -220,7 +225,7 @@ Answer validation_answer(const Validation& v, bool lists_rows) {
   std::vector<Figures> results, skipped;
   for (const RowAnswer& row : v.answers)
     if (row.skipped.empty())
-      results.push_back(predicted_row_figures(row));
+      results.push_back(predicted_row_figures(row, v.kind != "scenarios"));
     else
       skipped.push_back(skipped_row_figures(row.id, row.skipped));
   const auto group = [](const GroupSummary& one) {

@@ -136,7 +136,9 @@ Answer capture_probe_answer(const Scenario& target, std::int64_t gpus, const std
     return text;
   };
   return {.schema = "stepcast.capture_probe/2",
-          .figures = {{"num_gpus", gpus}, {"tools", std::vector{std::string(kDeviceProfileName)}}},
+          .figures = {{"num_gpus", gpus},
+                      {"tools", std::vector{std::string(kDeviceProfileName)}},
+                      noted(target.recorded->facts.coded_warnings)},
           .document = document};
 }
 
