@@ -91,6 +91,12 @@ TEST(Answer, TextHasTheWarningsBeforeItsEnding) {
             "Next: stepcast\n");
 }
 
+TEST(Answer, AWarningIsAParagraphIfTheMarginHasNoSpaceForItsLabel) {
+  Document document(Detail::kUsual, kTextWidth, /*margin=*/5);
+  document.insert_warnings({"the stack is old"});
+  EXPECT_EQ(to_text(document), "  Warning: the stack is old\n");
+}
+
 TEST(Answer, OnlyAPageRepeatsAPrintedWarning) {
   const std::vector<Note> printed = {note_about_file("a.json", kOfAllRows)};
   const auto shows_it = [&](Detail detail) {

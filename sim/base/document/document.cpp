@@ -58,6 +58,7 @@ bool Document::has_explained(const std::string& code) const {
 void Document::insert_warnings(const std::vector<std::string>& texts) {
   constexpr std::size_t kMaxLines = 6;
   if (texts.empty()) return;
+  const bool has_labels = !shows(Detail::kPage) && margin_ > std::string_view("  warning").size();
   std::vector<Block> added;
   std::size_t lines = 0;
   for (const std::string& text : texts) {
@@ -68,9 +69,8 @@ void Document::insert_warnings(const std::vector<std::string>& texts) {
                               " ", warnings_width_});
       break;
     }
-    added.push_back(shows(Detail::kPage)
-                        ? Block(Paragraph{"Warning: " + text, " ", warnings_width_})
-                        : Block(Line{"warning", text, " ", warnings_width_}));
+    added.push_back(has_labels ? Block(Line{"warning", text, " ", warnings_width_})
+                               : Block(Paragraph{"Warning: " + text, " ", warnings_width_}));
   }
   if (shows(Detail::kPage)) {
     added.emplace(added.begin(), Group{"cautions"});

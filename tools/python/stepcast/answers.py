@@ -65,8 +65,8 @@ class Result(Answer):
         return [self]
 
     def to_pandas(self) -> Any:
-        """Returns a DataFrame with the rows of --csv. Each field of a plan and each varied field is a column, and
-        `plan` is the plan's text. Needs pandas."""
+        """Returns a DataFrame with the rows of a search, sweep or collective, or else with one row. Each field of a
+        plan and each varied field is a column, and `plan` is the plan's text. Needs pandas."""
         import pandas
 
         return pandas.json_normalize([
