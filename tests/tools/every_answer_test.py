@@ -188,6 +188,12 @@ class EveryAnswer(unittest.TestCase):
         self.assertIn("guessed_value", [note["code"] for note in answer.json["coded_notes"]])
         self.assertIn("only real training knows", " ".join(answer.text.split()))
 
+    def test_an_rl_step_has_the_warning_of_its_trainer(self) -> None:
+        answer = Formats("predict --rl --model qwen2.5-1.5b --topology mi300x --gpus 8", self.folder)
+        self.assertIn(CODE, [note["code"] for note in answer.json["coded_notes"]])
+        for text in (answer.text, answer.csv, answer.page):
+            self.assertIn("was not fitted on MI300X", " ".join(text.split()))
+
     def test_python_shows_the_terminals_text_and_issues_the_warning(self) -> None:
         job = self.folder / "job.json"
         for question, ask in {

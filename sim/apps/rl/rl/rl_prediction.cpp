@@ -9,6 +9,7 @@
 #include "sim/base/quantity_text.h"
 #include "sim/predict/result/expectation.h"
 #include "sim/predict/result/money.h"
+#include "sim/report/weak_grounds.h"
 #include "sim/stepcast.h"
 
 namespace stepcast {
@@ -82,6 +83,9 @@ Report whole_step(const RlScenario& scenario, const RlWork& work, const RlPredic
   report.warnings.clear();
   for (const Note& warning : rl_warnings(scenario, expected)) report.add_note(warning);
   report.evidence = {};
+  // The trainer's other caveats are about a step of pretraining, but its kernels are the same.
+  for (const Note& note : notes_of(scenario.trainer, report))
+    if (note.code == "stack_beyond_fit" && expected.own_runs == 0) report.add_note(note);
   Correction& time =
       report.evidence.time = {.factor = expected.step_time / simulated, .sigma = expected.sigma};
   for (std::size_t i = 0; i < time.range.size(); ++i)
