@@ -73,7 +73,9 @@ class ScenarioReader {
                      "scenario; run `stepcast jobs` on it");
       problems_.raise_if_any();
     }
-    if (fields_.child("rl")) {
+    if (const auto rl = fields_.child("rl"); rl && !rl->is_object()) {
+      fields_.reject("rl", "must be an object; remove it unless the job is an RL step");
+    } else if (rl) {
       fields_.reject_as_unsupported("rl",
                                     ": an RL step is supported only by predict, memory, search, "
                                     "check, profile and export verl");

@@ -24,6 +24,14 @@ Settings repair_of(const Scenario& asked) {
   return settings_between(asked, with_nearest_valid_plan(asked).value());
 }
 
+TEST(SettingsBetween, WritesAListOnOneLine) {
+  Scenario before = llama_with(R"("tp": 2)", 16), after = before;
+  SequenceLengths lengths;
+  lengths.listed = {100, 200};
+  after.training.lengths = std::make_shared<const SequenceLengths>(lengths);
+  EXPECT_EQ(settings_between(before, after), Settings{"training.lengths=[100, 200]"});
+}
+
 TEST(NearestValidPlan, KeepsAPlanThatWorks) {
   EXPECT_EQ(repair_of(llama_with(R"("tp": 2, "pp": 2)", 16)), Settings{});
 }

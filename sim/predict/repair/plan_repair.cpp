@@ -391,7 +391,8 @@ void add_settings(const std::string& prefix, FieldTable<Owner> table, const Owne
           kIsPlan && has_default(row, after) &&
           !is_listed(row.spec.key,
                      "tp pp dp cp ep virtual_stages micro_batch_size zero_stage recompute");
-      const std::string text = field_text(row, after);
+      std::string text = field_text(row, after);
+      if (text.ends_with('\n')) text.pop_back();  // A list or an object is a JSON document.
       settings.push_back(path + "=" + (is_unset || text.empty() ? "null" : text));
     }
   }
