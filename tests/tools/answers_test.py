@@ -310,7 +310,7 @@ class OpenChoices(Answers):
         best, *others = self.json(question)["plans"]
         # FSDP alone would be simpler, but is tight in memory.
         self.assertEqual((best["plan"]["tp"], best["plan"]["pp"]), (2, 1))
-        pipelined = next(plan for plan in others if plan["plan"]["pp"] > 1 and plan["relative_to_best"] < 0.01)
+        pipelined = next(plan for plan in others if plan["plan"]["pp"] > 1 and plan["excess_over_best"] < 0.01)
         self.text(f"{question} --row {pipelined['row']} -o own.json")
         self.assertEqual(self.json("search own.json")["plans"][0]["plan"], pipelined["plan"])
 

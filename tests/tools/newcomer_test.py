@@ -240,7 +240,7 @@ class Searches(Commands):
         found = self.document(f"search {JOB} --gpus 2 --lora --exhaustive --report page.html")
         plans = [row["plan"] for row in found["plans"] + found["alternatives"]]
         self.assertEqual(len({(plan.get("zero_stage", 0) > 1, plan["recompute"]) for plan in plans}), len(plans))
-        self.assertGreater(found["alternatives"][0]["relative_to_best"], found["within"])
+        self.assertGreater(found["alternatives"][0]["excess_over_best"], found["within"])
         dots = (self.folder / "page.html").read_text().count("<circle")
         self.assertEqual(dots, len(plans) + ("best_supported" in found))
 

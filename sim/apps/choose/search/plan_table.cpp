@@ -184,7 +184,7 @@ Figures found_figures(const SearchResult& result, const std::vector<PlanRow>& ro
       {"settings", when(!settings.empty(), settings)},
       plan_figures(found.plan),
       {"expected_step_time_s", found.expected_step_time},
-      {"relative_to_best",
+      {"excess_over_best",
        result.plans.empty() ? Datum() : found.figure / result.plans.front().figure - 1},
       goal_figures(result, found),
       {"memory_share", found.memory_share},
