@@ -64,6 +64,36 @@ class Sweeps(unittest.TestCase):
             self.assertIn("num_gpus has 3 values, but training.global_batch_size has 2",
                           " ".join(self.text(command, code).split()))
 
+    def test_objects_in_a_study_pair_their_keys_and_keep_the_other_fields(self) -> None:
+        def study(**vary: Any) -> str:
+            (self.folder / "study.json").write_text(json.dumps({"scenario": "a.json", "vary": vary}))
+            return f"search study.json {QUICK}"
+
+        batches = [{"global_batch_size": 8, "precision": "bf16"}, {"precision": "fp16", "global_batch_size": 16}]
+        self.assertEqual([(row["global_batch_size"], row["training.precision"], row["seq_len"])
+                          for row in self.csv(study(training=batches))], [("8", "bf16", "512"), ("16", "fp16", "512")])
+        self.assertIn("the same keys", " ".join(self.text(study(training=[*batches, {"seq_len": 8}]), 3).split()))
+        twice = study(training=batches, plan=[{"tp": 1, "pp": 2}, {"tp": 1, "pp": 1}])
+        self.assertIn("only one group", " ".join(self.text(twice, 3).split()))
+
+    def test_defaults_follow_a_varied_plan_field(self) -> None:
+        job = "--model smollm2-135m --topology h100 --gpus 2 --seq-len 512"
+        for flags, stages in ("--lora", (0, 3)), ("--samples 1000", (1, 2)), ("--mbs 2", (0, 2)):
+            rows = self.json(f"tune {job} {flags} --vary plan.zero_stage={stages[0]},{stages[1]}")["predictions"]
+            for stage, row in zip(stages, rows):
+                alone = self.json(f"predict {job} {flags} --set plan.zero_stage={stage}")
+                for key in "plan", "expected_step_time_s", "reserved_memory_bytes":
+                    self.assertEqual(row.get(key), alone[key], (flags, stage, key))
+
+    def test_a_null_for_rl_is_an_error_of_the_file(self) -> None:
+        (self.folder / "null.json").write_text(json.dumps({**JOB, "rl": None}))
+        for command in "predict null.json", "tune null.json --vary plan.tp=1":
+            self.assertIn("rl must be an object", self.text(command, 3))
+
+    def test_a_varied_model_keeps_its_name_in_the_csv(self) -> None:
+        for command in self.entrances("a.json", {"model": ["gpt2", "smollm2-135m"]}):
+            self.assertEqual([row["model"] for row in self.csv(command)], ["gpt2", "smollm2-135m"], command)
+
     def test_different_jobs_have_no_winner(self) -> None:
         for scenario, vary in ("", {"scenario": ["a.json", "b.json"]}), ("a.json", {"model": ["gpt2", "smollm2-135m"]}):
             for command in self.entrances(scenario, vary):
@@ -127,6 +157,18 @@ class Sweeps(unittest.TestCase):
         self.assertEqual([row.plan for row in searched.predictions], [row.answer.plan for row in study.answers])
         jobs = stepcast.tune(vary={"scenario": [JOB, self.folder / "b.json"]})
         self.assertEqual([row["values"]["scenario"] for row in jobs.predictions], ["#1", str(self.folder / "b.json")])
+
+    def test_python_pairs_the_keys_of_dicts_and_keeps_the_other_fields(self) -> None:
+        os.environ["STEPCAST_PROGRAM"] = PROGRAM
+        job = {**JOB, "training": {"global_batch_size": 8, "seq_len": 512, "precision": "fp8"}}
+        sizes = [{"seq_len": 512, "global_batch_size": 8}, {"seq_len": 1024, "global_batch_size": 4}]
+        with warnings.catch_warnings():
+            warnings.simplefilter("ignore")
+            rows = stepcast.tune(job, vary={"training": sizes}).predictions
+            self.assertEqual([row.expected_step_time_s for row in rows],
+                             [stepcast.predict(job, training=size).expected_step_time_s for size in sizes])
+        with self.assertRaisesRegex(ValueError, "the same keys"):
+            stepcast.tune(job, vary={"training": [*sizes, {"seq_len": 8}]})
 
     @unittest.skipUnless(importlib.util.find_spec("pandas"), "needs pandas")
     def test_a_data_frame_has_a_row_for_each_combination(self) -> None:

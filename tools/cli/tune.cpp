@@ -37,7 +37,8 @@ void add_next_step(Document& document, const SweepRow& chosen, const Workload& w
   }
   std::vector<std::string> words = job_command("predict", flags, true);
   Changes changes = chosen.changes;
-  if (job.name().empty()) changes = job.settings_for(workload.with(changes).scenario(), changes);
+  if (job.name().empty())
+    changes = job.settings_for(workload.with(chosen.all_changes).scenario(), changes);
   for (const std::string& change : changes) words.push_back("--set " + pasteable(change));
   const std::string label = "Predict it" + drop_runs_of_job(words, workload.source());
   add_next_command(document, label, std::move(words), "--verbose");

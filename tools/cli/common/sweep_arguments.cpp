@@ -5,6 +5,7 @@
 
 #include "sim/apps/html/pages/fabrics_page.h"
 #include "sim/base/plain_text.h"
+#include "sim/question/defaults.h"
 #include "sim/scenario/draft/rules.h"
 #include "sim/scenario/written_out.h"
 #include "tools/cli/common/output_arguments.h"
@@ -23,6 +24,31 @@ bool outdates_dp(const std::vector<TunedField>& fields, const ScenarioSource& so
       varied.set(field.name, "1");
   clear_conflicts(varied, library);
   return varied.is_given("plan.dp") && !varied.has("plan.dp") && !source.names("plan.dp");
+}
+
+/// Returns the overrides by which the defaults of `job`, which has no file, follow the plan fields
+/// among `changes`, as they do in --set. The batch remains, so that rows differ only in their plan.
+Changes defaults_for_plan(Draft job, const Changes& changes, const Library& library) {
+  const Question question{.needs_plan = job.touches("plan")};
+  // The defaults are derived without a plan that a search has put in their place.
+  job.reset_if([](const Override& one) {
+    return one.origin == ValueOrigin::kProgram
+               ? one.is_within("plan")
+               : one.origin < ValueOrigin::kFlag && one.path != "training.global_batch_size";
+  });
+  Draft varied = job;
+  for (const std::string& change : changes)
+    if (const Override one(change, ValueOrigin::kSet); one.is_inside("plan")) varied.set(one);
+  if (varied.changes() == job.changes()) return {};
+  Notes unused;
+  for (Draft* const draft : {&job, &varied}) add_defaults(*draft, question, 0, library, unused);
+  Draft differences;
+  for (const Draft* const draft : {&job, &varied})
+    for (const Override& one : draft->overrides())
+      if (one.origin == ValueOrigin::kDefault && one.path != "training.global_batch_size" &&
+          !varied.is_given(one.path) && varied.get(one.path) != job.get(one.path))
+        differences.set(one.path, varied.get(one.path).value_or("null"));
+  return differences.changes();
 }
 
 }  // namespace
@@ -72,8 +98,14 @@ SweptJobs sweep_of(std::vector<TunedField> fields, ScenarioArguments job, const 
     if (workload.kind() == WorkloadKind::kDescribed &&
         outdates_dp(fields, workload.source(), library))
       workload = workload.with({"plan.dp=null"});
-    result.sweep.jobs.push_back(
-        {.scenario = scenario_argument(workload.source(), library), .draft = workload.source()});
+    const auto with_defaults = [&library, draft = Draft(workload.source()),
+                                has_file = !name.empty()](const Changes& changes) {
+      Changes all = has_file ? Changes() : defaults_for_plan(draft, changes, library);
+      all.insert(all.end(), changes.begin(), changes.end());
+      return with_implied_values(draft, all);
+    };
+    result.sweep.jobs.push_back({.scenario = scenario_argument(workload.source(), library),
+                                 .with_defaults = with_defaults});
     result.jobs.push_back(std::move(workload));
   }
   result.sweep.compares_runs =

@@ -26,6 +26,7 @@ struct SweptJobs {
 };
 
 /// Returns an unanswered sweep of `fields`. `resolve` gets `job` with each varied scenario.
+/// `library` must outlive the result.
 SweptJobs sweep_of(std::vector<TunedField> fields, ScenarioArguments job, const Options& flags,
                    const Library& library,
                    const std::function<Workload(const ScenarioArguments&)>& resolve);

@@ -47,6 +47,13 @@ def _values_of(row: Answer) -> dict[str, Any]:
             for field, text in row.get("values", {}).items()}
 
 
+def _flat_row(row: Answer) -> dict[str, Any]:
+    """Returns a row of a DataFrame. A varied model keeps the user's name for it, which a refused row has too."""
+    values = _values_of(row)
+    figures = {key: value for key, value in row.items() if key != "values" and not (key == "model" and key in values)}
+    return {**values, **figures, **row.get("plan", {}), "plan": row.get("plan_text")}
+
+
 class Result(Answer):
     """The answer of a command. It is displayed as the program prints it."""
 
@@ -69,9 +76,7 @@ class Result(Answer):
         plan and each varied field is a column, and `plan` is the plan's text. Needs pandas."""
         import pandas
 
-        return pandas.json_normalize([
-            {**_values_of(row), **{key: value for key, value in row.items() if key != "values"}, **row.get("plan", {}),
-             "plan": row.get("plan_text")} for row in self._rows()])
+        return pandas.json_normalize([_flat_row(row) for row in self._rows()])
 
 
 class Step(Result):

@@ -72,6 +72,26 @@ def _varied_field(field: str, values: Any) -> str:
     return f"{field}={','.join(texts)}"
 
 
+def _with_paired_keys(keywords: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Turns each list of dicts in `vary` into paired fields, so that the scenario's other fields remain, as they do
+    for a dict in a keyword. A Plan, a scenario and the contents of a named file are whole values."""
+    vary, pair = {}, keywords.get("pair")
+    for field, values in keywords["vary"].items():
+        if (field in ("scenario", *NAMED_PARTS) or not isinstance(values, (list, tuple)) or not values
+                or any(isinstance(value, Plan) or not isinstance(value, Mapping) for value in values)):
+            vary[field] = values
+            continue
+        fields = {f"{field}.{key}": [value.get(key) for value in values] for key in values[0]}
+        if not fields or any(set(value) != set(values[0]) for value in values):
+            raise ValueError(f"vary[{field!r}]: the dicts need the same keys, and at least one; None removes a field")
+        if len(fields) > 1 and pair:
+            raise ValueError(f"vary[{field!r}] pairs its keys, but a sweep has only one group of paired fields; vary "
+                             "each field by its full name, and list them all in `pair`")
+        vary.update(fields)
+        pair = list(fields) if len(fields) > 1 else pair
+    return {**keywords, "vary": vary, "pair": pair} if pair else {**keywords, "vary": vary}
+
+
 def _flag_words(keyword: str, value: Any, flags: Mapping[str, str]) -> list[str]:
     flag, opposite = flag_of(keyword), flag_of("no_" + keyword)
     if value is True:
@@ -91,6 +111,8 @@ def request_of(command: str, scenario: Any, keywords: Mapping[str, Any], flags: 
     words = [command]
     fields: dict[str, Any] = {}
     folder = os.path.dirname(scenario) if isinstance(scenario, (str, os.PathLike)) else ""
+    if isinstance(keywords.get("vary"), Mapping):
+        keywords = _with_paired_keys(keywords)
     for keyword, given in keywords.items():
         value = _plain(given) if hasattr(given, "tolist") or isinstance(given, os.PathLike) else given
         if keyword == "vary" and isinstance(value, Mapping):

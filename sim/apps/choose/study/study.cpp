@@ -21,7 +21,28 @@ JsonValue study_root(const std::string& file) {
   return (file.starts_with('{') ? parse_json(file, "study") : read_json_file(file)).root();
 }
 
-std::vector<TunedField> read_vary(const JsonValue& vary, Problems& problems) {
+/// Returns a field for each key of `objects`, such as [{"tp": 2, "pp": 4}, {"tp": 4, "pp": 2}]
+/// under the name "plan". The fields are paired, and the scenario's other fields remain.
+std::vector<TunedField> fields_of_objects(const std::string& name, const JsonValue& objects,
+                                          Problems& problems) {
+  const std::vector<JsonValue> all = objects.elements();
+  const std::vector<std::string> keys = all.front().keys();
+  std::vector<TunedField> fields = list_of(keys, [&](const std::string& key) {
+    return TunedField{.name = name + "." + key, .values = {}, .is_paired = keys.size() > 1};
+  });
+  for (const JsonValue& object : all) {
+    if (!object.is_object() || keys.empty() || !std::ranges::is_permutation(object.keys(), keys)) {
+      problems.add(object.problem(
+          ": the objects of one list need the same keys, and at least one; null removes a field"));
+      return {};
+    }
+    for (std::size_t k = 0; k < keys.size(); ++k)
+      fields[k].values.push_back(json_or_text(*object.member(keys[k])));
+  }
+  return fields;
+}
+
+std::vector<TunedField> read_vary(const JsonValue& vary, bool has_pair, Problems& problems) {
   if (!vary.is_object() || vary.keys().size() > kMaxVariedFields) {
     problems.add(vary.problem(vary.is_object()
                                   ? "has more than " + std::to_string(kMaxVariedFields) + " fields"
@@ -33,15 +54,24 @@ std::vector<TunedField> read_vary(const JsonValue& vary, Problems& problems) {
   for (const std::string& name : vary.keys()) {
     if (name == "comment") continue;
     const JsonValue values = *vary.member(name);
-    if (!paths.insert(Override(name + "=").path).second)
-      problems.add(values.problem(": is varied twice, under two names; remove one"));
-    for (const JsonValue& value : values.elements())
-      if (value.is_array() || (value.is_object() && name != kScenarioField))
-        problems.add(value.problem(
-            R"(must be a number, a string or a file name; to change several fields together, vary )"
-            R"(each, and list their names in "pair")"));
-    if (values.elements().empty()) problems.add(values.problem("must be a list of values"));
-    fields.push_back({.name = name, .values = list_of(values.elements(), json_or_text)});
+    const std::vector<JsonValue> all = values.elements();
+    if (all.empty()) problems.add(values.problem("must be a list of values"));
+    std::vector<TunedField> added = {{.name = name, .values = list_of(all, json_or_text)}};
+    if (!all.empty() && all.front().is_object() && name != kScenarioField)
+      added = fields_of_objects(name, values, problems);
+    else
+      for (const JsonValue& value : all)
+        if (value.is_array() || (value.is_object() && name != kScenarioField))
+          problems.add(value.problem("must be a number, a string or a file name"));
+    if (added.size() > 1 && (has_pair || std::ranges::any_of(fields, &TunedField::is_paired)))
+      problems.add(values.problem(
+          R"(: pairs its keys, but a study has only one group of paired fields; vary each field )"
+          R"(by its full name, and list them all in "pair")"));
+    for (TunedField& field : added) {
+      if (!paths.insert(Override(field.name + "=").path).second)
+        problems.add(values.problem(": is varied twice, under two names; remove one"));
+      fields.push_back(std::move(field));
+    }
   }
   return fields;
 }
@@ -123,11 +153,12 @@ JobSweep load_study(const std::string& file) {
                  .jobs = {},
                  .study = fields.text("name", path.stem().string()),
                  .compares_runs = true};
-  if (const auto vary = fields.required_child("vary")) sweep.fields = read_vary(*vary, problems);
+  const auto vary = fields.required_child("vary");
   const auto own = member_at(fields.value(), "vary.scenario")
                        ? fields.child("scenario")
                        : fields.required_child("scenario", "a name, a path or an object");
   const auto pair = fields.child("pair");
+  if (vary) sweep.fields = read_vary(*vary, pair && !pair->elements().empty(), problems);
   if (pair && !pair->is_array()) fields.reject("pair", "must be a list of varied fields");
   fields.finish();
   problems.raise_if_any();

@@ -183,8 +183,9 @@ void set_fields(const JobSweep& sweep, SweepRow& row, const Library& library, st
     row.changes = std::move(varied.changes);
     row.notes = std::move(varied.notes);
   }
-  row.all_changes =
-      with_implied_values(job.draft ? *job.draft : Draft(job.scenario, library), row.changes);
+  row.all_changes = job.with_defaults
+                        ? job.with_defaults(row.changes)
+                        : with_implied_values(Draft(job.scenario, library), row.changes);
 }
 
 Figures row_figures(const JobSweep& sweep, const Scenario& scenario, const Report& report,

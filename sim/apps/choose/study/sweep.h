@@ -28,8 +28,9 @@ namespace stepcast {
 struct SweepJob {
   std::string scenario;      ///< a name, a path or JSON text
   double usable_memory = 1;  ///< the fraction of a GPU's memory that a searched plan may use
-  /// The draft from which `scenario` was written, if any. It decides what the values imply.
-  std::optional<Draft> draft = {};
+  /// Returns a row's overrides after the defaults that they imply. If it is unset, the file
+  /// `scenario` decides about those.
+  std::function<Changes(const Changes&)> with_defaults = {};
 };
 
 struct SweepRow {

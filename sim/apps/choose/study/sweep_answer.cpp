@@ -48,11 +48,13 @@ std::vector<Figures> rows_figures(const JobSweep& sweep, bool is_flat) {
   return rows;
 }
 
-/// Returns a row for the CSV, which begins with a column for each varied field.
+/// Returns a row for the CSV, which begins with a column for each varied field. A varied model
+/// keeps the user's name for it, which a refused row has too.
 Figures flat_row(const Figures& row) {
   Figures flat = {row.at("values")};
   for (const Figure& figure : row.all())
     if (figure.key != "values") flat.add({figure.key == "answer" ? Figure(figure.value) : figure});
+  if (const Datum model = row.at("values.model"); !model.is_absent()) flat.add("model", model);
   return flat;
 }
 
