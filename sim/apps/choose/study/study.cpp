@@ -8,6 +8,7 @@
 
 #include "sim/base/copy_json.h"
 #include "sim/base/json_fields.h"
+#include "sim/base/plain_text.h"
 #include "sim/base/words.h"
 #include "sim/scenario/resolve.h"
 #include "sim/scenario/written_out.h"
