@@ -105,13 +105,8 @@ TEST(FinishedReport, CorrectsTheAllocatedMemoryThatItCompares) {
   Scenario scenario = llama({R"(measured={"peak_memory": "60 GiB", "memory_kind": "allocated"})"});
   scenario.software.measured_runs = {{.name = "run", .regime = {}, .memory_ratio = 1.3}};
   const Report report = predict_memory(scenario);
-  JsonWriter json;
-  json.begin_object();
-  write_measured(json, scenario, report);
-  json.end_object();
-  const JsonValue root = parse_json(json.text(), "report").root();
   EXPECT_GT(
-      root.member("measured")->member("allocated_memory")->member("predicted_bytes")->as_integer(),
+      measured_figures(scenario, report).at("measured.allocated_memory.predicted_bytes").number(),
       report.memory.front().peak.total.value());
 }
 
