@@ -217,7 +217,7 @@ TEST_F(ImportLog, FitTakesTheScenarioAndPredictRepeatsItsResult) {
   const auto error_with = [&](const std::string& change) {
     return number_at(
         parse_json(stepcast({"predict", "mine.json", "--json", "--set", change}).out, "").root(),
-        {"measured", "error"});
+        {"measured", "simulated", "error"});
   };
   EXPECT_NEAR(error_with("name=same"), number_at(row, {"before_s"}) / 0.25 - 1, 1e-9);
   EXPECT_NEAR(error_with("stack=./stack.json"), number_at(row, {"fitted_s"}) / 0.25 - 1, 1e-4);

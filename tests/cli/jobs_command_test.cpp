@@ -104,8 +104,9 @@ TEST(JobsCommand, ScenariosKeepTheirGpusPerNodeAndTheirWarnings) {
   const ProgramRun ran = stepcast_run({"jobs", spread, imported, "--json"});
   const auto jobs = jobs_of(ran);
   const ProgramRun alone = stepcast_run({"predict", spread, "--json"});
-  EXPECT_NEAR(number(jobs.at(0), "expected_step_time_alone_s"),
-              number(parse_json(alone.out, "stdout").root(), "expected_step_time_s"), 1e-9);
+  EXPECT_NEAR(number(*jobs.at(0).member("simulated"), "step_time_alone_s"),
+              number(*parse_json(alone.out, "stdout").root().member("simulated"), "step_time_s"),
+              1e-9);
   // Four ranks at two per node take two nodes of eight GPUs.
   EXPECT_EQ(number(jobs.at(1), "first_gpu"), 16);
   EXPECT_NE(ran.out.find("the import left out a custom loss"), std::string::npos) << ran.out;

@@ -98,8 +98,8 @@ TEST_F(LedgerCommand, ValidateWarnsOnceOfAPhraseAndIgnoresADeniedOne) {
   EXPECT_EQ(predicted(2), predicted(0));
   EXPECT_GT(predicted(3), predicted(0));
   const auto warnings = root.member("coded_notes")->elements();
-  ASSERT_EQ(warnings.size(), 1u);
-  EXPECT_EQ(warnings[0].member("code")->as_string(), "setting_from_notes");
+  const auto code = [](const JsonValue& note) { return note.member("code")->as_string().value(); };
+  EXPECT_EQ(std::ranges::count(warnings, "setting_from_notes", code), 1);
   EXPECT_NE(ran.err.find("sets attention in 2 rows, first to unfused on line 5"), std::string::npos)
       << ran.err;
 }

@@ -66,7 +66,7 @@ TEST_F(LiveNetworkProfile, ScenariosArePredictedWithIt) {
                                                      R"("time": ")" + time + '"'));
     const ProgramRun run = run_program({STEPCAST_BINARY, "predict", scenario, "--json"});
     EXPECT_EQ(run.exit_code, 0) << run.err;
-    return *parse_json(run.out, "").root().member("step_time_s")->as_number();
+    return *parse_json(run.out, "").root().member("simulated")->member("step_time_s")->as_number();
   };
   // The kernels take milliseconds, so the step is nearly all communication.
   const double step = step_time_with("1 s");

@@ -143,7 +143,7 @@ TEST(ProfileCommand, ATableOfGemmTimesBecomesAProfile) {
   const auto step_time = [](const std::string& profile) {
     const ProgramRun predicted = run_program(
         {STEPCAST_BINARY, "predict", "llama3-8b-128xh100-hsdp", "--profile", profile, "--json"});
-    return *document(predicted.out).member("step_time_s")->as_number();
+    return *document(predicted.out).member("simulated")->member("step_time_s")->as_number();
   };
   EXPECT_GT(step_time(file), 1.3 * step_time("h100"));
   run({"--anchors", folder.path("gemm.csv"), "--anchors-condition", "training", "--to",

@@ -76,7 +76,11 @@ class DryRun {
     const ProgramRun run = run_program(arguments);
     EXPECT_EQ(run.exit_code, 0) << run.err;
     if (run.exit_code != 0) return NAN;
-    return *parse_json(run.out, "stdout").root().member("step_time_s")->as_number();
+    return *parse_json(run.out, "stdout")
+                .root()
+                .member("simulated")
+                ->member("step_time_s")
+                ->as_number();
   }
 
  private:

@@ -377,7 +377,7 @@ TEST_F(ProfileOnGpu, AMovedJobLosesItsTopologyAndReportsItsAttentionModel) {
                               "--power-limit", "600W", "--rounds", "2", "-o", file(), "--json"});
   EXPECT_EQ(ran.out.find("topology=h100"), std::string::npos) << ran.out;
   EXPECT_NE(ran.out.find("attention bf16, cuDNN"), std::string::npos) << ran.out << ran.err;
-  EXPECT_TRUE(predicted_with(ran).member("step_time_s")) << "An A100 draws at most 400 W.";
+  EXPECT_TRUE(predicted_with(ran).member("expected_step_time_s")) << "An A100 draws at most 400 W.";
 }
 
 TEST_F(ProfileOnGpu, OverlapKeepsTheSoftwareAndTheTraitsOfEachGeneration) {

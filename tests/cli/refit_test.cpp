@@ -66,9 +66,10 @@ class Refit : public testing::Test {
               "training": {"seq_len": 8192, "precision": "bf16", "global_batch_size": %d})",
           i);
       const JsonValue report = json_of({"predict", home_.write(file, scenario + "}"), "--json"});
-      home_.write(file,
-                  scenario + printed(R"(, "published": {"source": "a test", "step_time": "%f s"}})",
-                                     *report.member("step_time_s")->as_number() * slower));
+      home_.write(
+          file, scenario + printed(R"(, "published": {"source": "a test", "step_time": "%f s"}})",
+                                   *report.member("simulated")->member("step_time_s")->as_number() *
+                                       slower));
     }
   }
   void write_constants(const std::string& place) const {

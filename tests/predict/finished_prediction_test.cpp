@@ -66,8 +66,10 @@ TEST(FinishedReport, WarnsOnceOfUnmetRentalTerms) {
   Report report = predict(scenario).report;
   raise_expectation(scenario, report.expected_step_time * 2, report);
   EXPECT_EQ(std::ranges::count(report.notes, "rental_terms_not_met", &Note::code), 1);
-  EXPECT_NE(to_text(report_document(scenario, report, Detail::kUsual)).find("prices.terms"),
-            std::string::npos);
+  const auto is_about_terms = [](const std::string& text) {
+    return text.find("prices.terms") != std::string::npos;
+  };
+  EXPECT_EQ(std::ranges::count_if(report.warnings, is_about_terms), 1);
 }
 
 TEST(FinishedReport, FitsAfterACorrectionUnlessRunningOutIsLikely) {
@@ -83,8 +85,8 @@ TEST(FinishedReport, FitsAfterACorrectionUnlessRunningOutIsLikely) {
 TEST(FinishedReport, NamesADecidingSettingInTheMemoryAnswer) {
   const Scenario scenario = load_scenario(
       STEPCAST_SOURCE_DIR "/tests/validation/runs/krai-mlperf/lora-16h200.json", kShipped);
-  const Document answer = memory_document(scenario, predict_memory(scenario), Detail::kUsual);
-  EXPECT_NE(to_text(answer).find("fp8_transpose_cache"), std::string::npos);
+  EXPECT_NE(testing::PrintToString(predict_memory(scenario).warnings).find("fp8_transpose_cache"),
+            std::string::npos);
 }
 
 TEST(FinishedReport, HasARemedyForAStackThatDefersItsGradients) {

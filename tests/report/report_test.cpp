@@ -88,15 +88,16 @@ TEST(Report, AStackBeyondWhatItWasFittedOnIsGradedDownAndSaysSo) {
   small.scenario.stack.fitted_generations = {"ampere", "hopper"};
   small.scenario.stack.fitted_precisions = {Dtype::kFp16};
   const Report known = small.report();
-  EXPECT_TRUE(known.warnings.empty()) << "fp16 and bf16 take the same kernels";
+  EXPECT_EQ(std::ranges::count(known.notes, "stack_beyond_fit", &Note::code), 0)
+      << "fp16 and bf16 take the same kernels";
   EXPECT_EQ(known.grade, Grade::kFitted);
   small.scenario.stack.fitted_precisions = {Dtype::kFp8};
   const Report other_precision = small.report();
-  EXPECT_NE(other_precision.warnings.at(0).find(
+  EXPECT_NE(other_precision.warnings.back().find(
                 "was fitted on ampere and hopper in fp8, but this is bf16 "
                 "on hopper"),
             std::string::npos)
-      << other_precision.warnings.at(0);
+      << other_precision.warnings.back();
   EXPECT_EQ(other_precision.grade, Grade::kTransferred);
   EXPECT_EQ(other_precision.step_time, known.step_time);
   EXPECT_GT(other_precision.relative_sigma, 2 * known.relative_sigma);

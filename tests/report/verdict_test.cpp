@@ -71,7 +71,10 @@ TEST(Verdict, LessMemoryDoesNotHideASlowStep) {
 TEST(Verdict, OnMemorySaysWhatIsLeftOutOrTrained) {
   const auto answer = [](const std::vector<std::string>& changes, Detail detail) {
     const Scenario scenario = scenario_to_judge(changes);
-    return to_text(memory_document(scenario, predict_memory(scenario), detail));
+    const Report report = predict_memory(scenario);
+    Document document = memory_document(scenario, report, detail);
+    document.insert_warnings(report.warnings);
+    return to_text(document);
   };
   EXPECT_NE(answer({"model=qwen2-vl-2b"}, Detail::kUsual).find("model.vision is left out"),
             std::string::npos);

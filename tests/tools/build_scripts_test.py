@@ -129,7 +129,8 @@ class Backend(WithFolder):
         with zipfile.ZipFile(wheel) as file:
             recorded = file.read(f"{build_backend.DIST_INFO}/RECORD").decode().splitlines()
             self.assertEqual([line.split(",")[0] for line in recorded], file.namelist())
-        used = run(sys.executable, "-c", "import stepcast; print(stepcast.predict('live-tiny-1').simulated.step_time_s)",
+        used = run(sys.executable, "-c",
+                   "import stepcast; print(stepcast.predict('live-tiny-1').simulated.step_time_s)",
                    PYTHONPATH=str(wheel), STEPCAST_PROGRAM=os.environ["STEPCAST_BINARY"])
         self.assertEqual(used.stderr, "")
         self.assertGreater(float(used.stdout), 0)

@@ -78,7 +78,8 @@ class Questions(InAFolder):
         self.assertFalse(any(row.get("estimated") for row in exhaustive["plans"]))
         real = {row["label"]: row for row in exhaustive["plans"]}
         for row in estimates:
-            self.assertAlmostEqual(row["simulated"]["step_time_s"] / real[row["label"]]["simulated"]["step_time_s"], 1, delta=0.01)
+            self.assertAlmostEqual(row["simulated"]["step_time_s"] / real[row["label"]]["simulated"]["step_time_s"], 1,
+                                   delta=0.01)
 
         row = estimates[-1]
         saved, captures = self.search(f"{question} --row {row['row']} -o row.json")

@@ -49,7 +49,8 @@ class Parallelism(InAFolder):
                 capture = self.capture(f"parallel.py {name}")
                 report = capture.report
                 self.assertEqual(report["plan_text"], plan)
-                self.assertAlmostEqual(report["simulated"]["tokens_per_s"] * report["simulated"]["step_time_s"], replicas * 4 * 512, 3)
+                self.assertAlmostEqual(report["simulated"]["tokens_per_s"] * report["simulated"]["step_time_s"],
+                                       replicas * 4 * 512, 3)
                 self.assertEqual(len(capture.warnings), name == "ep", capture.warnings)
                 self.assertEqual(capture.sent("all_to_all") > 0, name in ("ep", "cp"))
                 if name == "fp8":

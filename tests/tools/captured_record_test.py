@@ -73,7 +73,8 @@ class Records(unittest.TestCase):
 
     def test_folding_changes_nothing(self) -> None:
         for name in ("ddp", "pp"):
-            folded, plain = (self.json(f"predict in/{name}.json {flag}")["simulated"]["step_time_s"] for flag in ("", "--no-fold"))
+            folded, plain = (self.json(f"predict in/{name}.json {flag}")["simulated"]["step_time_s"]
+                             for flag in ("", "--no-fold"))
             self.assertAlmostEqual(folded / plain, 1, 6)
 
     def test_pages_traces_snapshots_and_python(self) -> None:
@@ -82,7 +83,8 @@ class Records(unittest.TestCase):
         events = json.loads((self.folder / "trace.json").read_text())["traceEvents"]
         self.assertTrue(any(event.get("name", "").startswith("aten.gelu") for event in events))
         self.assertEqual(self.json("predict frozen.json")["simulated"]["step_time_s"], step["simulated"]["step_time_s"])
-        self.assertEqual(stepcast.predict(self.folder / "in/pp.json").simulated.step_time_s, step["simulated"]["step_time_s"])
+        self.assertEqual(stepcast.predict(self.folder / "in/pp.json").simulated.step_time_s,
+                         step["simulated"]["step_time_s"])
         self.text("check in/pp.json")
 
     def test_another_network_and_a_whole_run(self) -> None:
@@ -91,7 +93,8 @@ class Records(unittest.TestCase):
         self.assertGreater(slow["simulated"]["step_time_s"], 1.5 * step["simulated"]["step_time_s"])
         self.assertEqual(step["run"]["steps"], -(-10**12 // (1024 * 8 * 2048)))
         self.assertEqual(self.json("predict in/ddp.json --samples 3200 --epochs 2")["run"]["steps"], 200)
-        self.assertLess(self.json("predict in/fsdp.json --topology dgx-h200")["simulated"]["step_time_s"], step["simulated"]["step_time_s"])
+        self.assertLess(self.json("predict in/fsdp.json --topology dgx-h200")["simulated"]["step_time_s"],
+                        step["simulated"]["step_time_s"])
 
     def test_a_measured_run_moves_and_narrows_the_interval(self) -> None:
         before = self.json("predict in/ddp.json")
@@ -148,7 +151,8 @@ class Records(unittest.TestCase):
         self.assertAlmostEqual(after["compute"][0]["time_s"], 27 * 0.01, delta=0.015)
         self.assertGreater(after["evidence"]["profiled_share"], 0.99)
         self.assertLess(after["relative_sigma"], min(before["relative_sigma"], 0.14))
-        flops = [step["simulated"]["model_flops_per_gpu_per_s"] * step["simulated"]["step_time_s"] for step in (before, after)]
+        flops = [step["simulated"]["model_flops_per_gpu_per_s"] * step["simulated"]["step_time_s"]
+                 for step in (before, after)]
         self.assertAlmostEqual(flops[0] / flops[1], 1)
         other = self.json("predict in/fsdp.json --set device_profile=timed.json")
         self.assertIn("none of this one", other["warnings"][0])

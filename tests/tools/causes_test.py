@@ -27,7 +27,7 @@ TRAINER = ("src/train_bash.py --model_name_or_path Qwen/Qwen2.5-1.5B --stage sft
 def figure(key: str, scenario: Json, *options: str) -> float:
     report = predicted(json.dumps(scenario), *options)
     assert report
-    return float(report[key])
+    return float({**report, **report["simulated"]}[key])
 
 
 def step(scenario: Json, *options: str, times: float = 1) -> Json:

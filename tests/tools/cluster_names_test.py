@@ -143,7 +143,8 @@ class OwnTopologies(Commands):
         self.assertIn("refer to itself", self.errors(sites(h100, {"like": "own.json"})))
 
     def step(self, flags: str) -> float:
-        return float(self.json(f"predict {MODEL} --mbs 1 --tp 1 --pp 1 --zero-stage 1 {flags}")["simulated"]["step_time_s"])
+        step = self.json(f"predict {MODEL} --mbs 1 --tp 1 --pp 1 --zero-stage 1 {flags}")
+        return float(step["simulated"]["step_time_s"])
 
     def test_sites_without_like_have_the_top_level_nodes(self) -> None:
         for base in ({}, {"like": "dgx-h100"}):
@@ -182,7 +183,8 @@ class OwnTopologies(Commands):
     def test_asynchronous_servers_take_their_replicas_from_the_gpus(self) -> None:
         flags = f"predict {MODEL} --topology dgx-h100 --gpus 16 --mbs 1 --tp 1 --pp 1 --zero-stage 0"
         flags += " --set plan.servers.count=1 --set plan.servers.wait=false"
-        self.assertEqual(self.json(flags)["simulated"]["step_time_s"], self.json(flags + " --dp 16")["simulated"]["step_time_s"])
+        self.assertEqual(self.json(flags)["simulated"]["step_time_s"],
+                         self.json(flags + " --dp 16")["simulated"]["step_time_s"])
 
     def test_a_smaller_node_keeps_the_nics_of_its_gpus(self) -> None:
         steps = []

@@ -28,8 +28,8 @@ class CodedNotes(unittest.TestCase):
 
     def result_notes(self, line: str) -> dict[str, Any]:
         result = json.loads(self.response(f"{line} --json")["output"])
-        self.assertEqual([note["text"] for note in result["coded_notes"] if note["code"] != "inherited_costs"],
-                         result["warnings"] + result.get("network_notes", []))
+        self.assertEqual([note["text"] for note in result["coded_notes"] if note["kind"] == "warning"],
+                         result["warnings"])
         return {note["code"]: note for note in result["coded_notes"]}
 
     def test_inherited_costs_are_a_source_and_no_warning(self) -> None:

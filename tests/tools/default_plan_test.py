@@ -58,7 +58,8 @@ class ImageModels(unittest.TestCase):
         flags = "--model efficientnet-b0 --topology 3090 --global-batch-size 64"
         stated = answer(f"predict {flags} --stack pytorch-images --mbs 64")
         for result in (answer(f"predict {flags}"), answer(f"predict {flags} --recompute none --samples 1M")):
-            self.assertEqual((result["stack"], result["simulated"]["step_time_s"]), ("pytorch-images", stated["simulated"]["step_time_s"]))
+            self.assertEqual((result["stack"], result["simulated"]["step_time_s"]),
+                             ("pytorch-images", stated["simulated"]["step_time_s"]))
         self.assertEqual(answer(f"search {flags}")["plans"][0]["plan"]["micro_batch_size"], 64)
 
 
@@ -114,7 +115,8 @@ class WeakGrounds(unittest.TestCase):
         result = answer("predict --model gpt2-small --stack deepspeed --topology a100-40g-ethernet --gpus 32 --fsdp "
                         "--mbs 1 --global-batch-size 128 --set plan.secondary_group=16")
         waits = sum(row["time_s"] for row in result["idle"] if row["name"].startswith(("data-parallel", "weights")))
-        self.assertIn(f"{100 * waits / result['simulated']['step_time_s']:.0f} % of the step waits", " ".join(result["warnings"]))
+        self.assertIn(f"{100 * waits / result['simulated']['step_time_s']:.0f} % of the step waits",
+                      " ".join(result["warnings"]))
 
     def test_overlap_is_suggested_only_for_a_schedule_with_pairs(self) -> None:
         for pp in 1, 2:

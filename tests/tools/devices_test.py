@@ -49,7 +49,8 @@ class Fp32(Predicting):
         assumed = self.predicted(f"{job} --topology h200 --set device_profile={file}")
         measured = self.predicted(f"{job} --topology h100")
         self.assertEqual(assumed["grade"], "assumed")
-        self.assertAlmostEqual(assumed["simulated"]["step_time_s"] / measured["simulated"]["step_time_s"], 1, delta=0.15)
+        self.assertAlmostEqual(assumed["simulated"]["step_time_s"] / measured["simulated"]["step_time_s"], 1,
+                               delta=0.15)
 
     def test_a_v100_has_no_tf32(self) -> None:
         self.assertIn("use fp16 or fp32", run(f"predict {self.JOBS[0]} --topology v100 --precision tf32").stderr)

@@ -155,7 +155,8 @@ class Fidelity(unittest.TestCase):
 
     def test_windows_stripes_and_shared_trees_agree(self) -> None:
         for seed in 8, 64, 70, 132, 156, 168:
-            fluid, message = (predict(random_scenario(seed), *flags)["simulated"]["step_time_s"] for flags in ((), MESSAGE))
+            fluid, message = (predict(random_scenario(seed), *flags)["simulated"]["step_time_s"]
+                              for flags in ((), MESSAGE))
             self.assertAlmostEqual(fluid / message, 1, delta=TOLERANCE, msg=seed)
 
     def test_collisions_do_not_slow_a_message_that_pcie_limits(self) -> None:
@@ -184,7 +185,8 @@ class Fidelity(unittest.TestCase):
 
     def test_a_slowdown_of_one_changes_nothing(self) -> None:
         report = predict(random_scenario(1000), *MESSAGE, "--slow", "gpu 0 = 1")
-        self.assertAlmostEqual(report["slow_parts"]["simulated"]["step_time_without_s"], report["simulated"]["step_time_s"], delta=1e-7)
+        self.assertAlmostEqual(report["slow_parts"]["simulated"]["step_time_without_s"],
+                               report["simulated"]["step_time_s"], delta=1e-7)
 
     def test_too_many_chunks_are_rejected(self) -> None:
         for command in ("predict gpt3-175b-1024xa100", "collective dgx-h100 --gpus 1024 --algorithm ring"):

@@ -103,7 +103,8 @@ class Mechanisms(FineTuningTest):
         # The range is that of bitsandbytes' issue 465, which gives 1.2 to 2 for NF4.
         command = ("predict --model llama2-7b --topology rtx3090-1 --lora --seq-len 256 --mbs 1 "
                    "--no-gradient-checkpointing --set training.base_weights=")
-        plain, nf4, int8 = (self.answer(command + name)["simulated"]["step_time_s"] for name in ("unquantized", "nf4", "int8"))
+        plain, nf4, int8 = (self.answer(command + name)["simulated"]["step_time_s"]
+                            for name in ("unquantized", "nf4", "int8"))
         self.assertTrue(1.2 < nf4 / plain < 2 < int8 / plain < 3, (plain, nf4, int8))
 
     def test_the_block_of_the_16_bit_logits_can_make_a_run_too_large(self) -> None:
@@ -142,14 +143,16 @@ class Advice(FineTuningTest):
         best = self.answer(f"search {self.QUESTION} -o", saved)["plans"][0]
         self.assertEqual(best["settings"], ["training.moment_dtype=fp32", "training.optimizer=adam_8bit"])
         self.assertNotIn("offload", best["plan"])
-        self.assertAlmostEqual(self.answer("predict", saved)["simulated"]["step_time_s"], best["simulated"]["step_time_s"])
+        self.assertAlmostEqual(self.answer("predict", saved)["simulated"]["step_time_s"],
+                               best["simulated"]["step_time_s"])
 
     def test_8_bit_adam_in_fp16_can_be_saved(self) -> None:
         saved = self.folder / "best.json"
         best = self.answer("search --model qwen3-1.7b --topology rtx4090-1 --samples 10000 --mean-length 600 "
                            "--precision fp16 --set training.master_weights=true -o", saved)["plans"][0]
         self.assertIn("training.optimizer=adam_8bit", best["settings"])
-        self.assertAlmostEqual(self.answer("predict", saved)["simulated"]["step_time_s"], best["simulated"]["step_time_s"])
+        self.assertAlmostEqual(self.answer("predict", saved)["simulated"]["step_time_s"],
+                               best["simulated"]["step_time_s"])
 
     def test_search_takes_no_economy_that_only_rules_sharding_out(self) -> None:
         # FSDP is the fastest here. 8-bit Adam excludes it, but saves next to nothing on adapters.

@@ -111,7 +111,8 @@ class Host(unittest.TestCase):
         unpaged = "--set training.paged_optimizer=false"
         self.stepcast("import auto run.yaml --topology h100 --gpus 1 -o run.json")
         self.assertNotIn("host_memory_bytes", self.predict()["stages"][0])
-        self.assertEqual(self.predict()["simulated"]["step_time_s"], self.predict(flags=unpaged)["simulated"]["step_time_s"])
+        self.assertEqual(self.predict()["simulated"]["step_time_s"],
+                         self.predict(flags=unpaged)["simulated"]["step_time_s"])
         self.stepcast("import auto run.yaml --topology a6000 --gpus 1 -o run.json")
         paged, plain = self.predict(), self.predict(flags=unpaged)
         self.assertEqual(plain["fit"], "does not fit")

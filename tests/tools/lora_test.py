@@ -223,7 +223,8 @@ class Lora(unittest.TestCase):
     def test_weight_gradients_of_a_split_backward_pass_wait_for_its_last_all_reduce(self) -> None:
         plan = {"tp": 2, "pp": 2, "schedule": "zb_h1"}
         training = {"global_batch_size": 4, "seq_len": 32, "adapters": ALL_LINEAR}
-        self.assertGreater(self.predict("tiny-llama", training, plan, stack="megatron-core")["simulated"]["step_time_s"], 0)
+        self.assertGreater(self.predict("tiny-llama", training, plan,
+                                        stack="megatron-core")["simulated"]["step_time_s"], 0)
 
     def test_errors_name_the_field_and_the_fix(self) -> None:
         cases: list[tuple[Json, int, str]] = [

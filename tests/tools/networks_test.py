@@ -175,7 +175,7 @@ class Networks(unittest.TestCase):
         self.write("job.json", job)
         question = ["predict", "job.json", "--set", "network_profile=./net.json"]
         calibrated = self.answer(*question)
-        self.assertIn("times slower", " ".join(calibrated["network_notes"]))
+        self.assertIn("times slower", " ".join(calibrated["warnings"]))
         self.write("run.json", {**job, "measured": {"step_time": f"{calibrated['simulated']['step_time_s']} s"}})
         self.assertAlmostEqual(self.answer(*question, "--measured", "run.json")["expected_step_time_s"] /
                                calibrated["simulated"]["step_time_s"], 1, delta=0.02)
@@ -188,7 +188,8 @@ class Networks(unittest.TestCase):
             self.assertEqual(note in self.run_command(*question), is_in_short_answer)
             # --verbose prints the short answer, and then the details.
             self.assertEqual(self.run_command(*question, "--verbose").count(note), 1 + is_in_short_answer)
-            self.assertEqual(self.answer(*question, "--report", "page.html")["network_profile_note"], note)
+            notes = self.answer(*question, "--report", "page.html")["coded_notes"]
+            self.assertIn(note, [one["text"] for one in notes])
             self.assertIn(note, (self.folder / "page.html").read_text())
 
     def test_a_tree_between_racks_fills_the_nics(self) -> None:
@@ -232,7 +233,8 @@ class Networks(unittest.TestCase):
         self.assertEqual(chosen["network_price_usd"], 17 * 38000 + 96 * (116 + 879))
         # The NICs change, but the price of the servers does not.
         self.assertEqual({row["server_price_usd"] for row in candidates}, {8 * 250000})
-        self.assertAlmostEqual(self.answer("predict", "best.json")["simulated"]["step_time_s"], chosen["simulated"]["step_time_s"])
+        self.assertAlmostEqual(self.answer("predict", "best.json")["simulated"]["step_time_s"],
+                               chosen["simulated"]["step_time_s"])
         self.assertEqual((self.folder / "page.html").read_text().count("<circle"), 4)
 
     def test_infiniband_does_not_keep_a_named_ethernet_switch(self) -> None:
@@ -301,7 +303,8 @@ class Networks(unittest.TestCase):
                                 "training": {"global_batch_size": 64, "seq_len": 16384}})
 
         def step(*changes: str) -> float:
-            return float(self.answer("predict", "job.json", *(f"--set={change}" for change in changes))["simulated"]["step_time_s"])
+            return float(self.answer("predict", "job.json",
+                                     *(f"--set={change}" for change in changes))["simulated"]["step_time_s"])
 
         self.assertEqual(step(), step("stack.p2p_overlap=true"))
         self.assertLess(step(), step("stack.p2p_overlap=false"))

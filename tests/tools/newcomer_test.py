@@ -182,8 +182,8 @@ class OneWayToAsk(Commands):
         self.assertEqual(self.document(f"probe {job} --probe-gpus 2 -o a"), self.document("probe s.json --gpus 2 -o b"))
         self.stepcast("export chakra s.json -o step")
         (self.folder / "slow.json").write_text('{"like": "dgx-h100", "node": {"nic_bandwidth": "10 Gb/s"}}')
-        self.assertEqual(self.document("replay step --topology h100 --nodes 2 --nic-bandwidth 10G")["simulated"]["step_time_s"],
-                         self.document("replay step --topology slow.json")["simulated"]["step_time_s"])
+        self.assertEqual(self.document("replay step --topology h100 --nodes 2 --nic-bandwidth 10G")["simulated"],
+                         self.document("replay step --topology slow.json")["simulated"])
 
     def test_more_cards_than_a_server_has_repeat_it(self) -> None:
         self.assertEqual(self.document("topology l40s --gpus 16"), self.document("topology l40s --nodes 2"))

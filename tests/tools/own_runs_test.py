@@ -68,7 +68,8 @@ class OwnTimes(Case):
         # Timed collectives also retire the published runs' network error, which only a run of the job outweighs.
         questions.remove(f"job.json {NETWORK}")
         self.assert_near(questions, "job.json")
-        timed, shipped = (self.answer(f"predict job.json {profile}")["simulated"]["step_time_s"] for profile in (NETWORK, ""))
+        timed, shipped = (self.answer(f"predict job.json {profile}")["simulated"]["step_time_s"]
+                          for profile in (NETWORK, ""))
         self.assertAlmostEqual(timed / shipped, 1, delta=0.02)
 
     def test_a_comparison_of_clusters_keeps_the_seconds_of_a_profiled_run(self) -> None:

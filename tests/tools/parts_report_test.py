@@ -250,7 +250,8 @@ class Pictures(Commands):
         [lost] = re.findall(r">leaf uplinks: .* lost \(([\d.]+) %\)<", svg)
         slow, fast = (self.answer("predict", "job.json", "--set", f"topology.fabric.oversubscription={ratio}")
                       for ratio in (8, 0.01))
-        self.assertAlmostEqual(float(lost), 100 * (1 - fast["simulated"]["step_time_s"] / slow["simulated"]["step_time_s"]), delta=0.1)
+        ratio = fast["simulated"]["step_time_s"] / slow["simulated"]["step_time_s"]
+        self.assertAlmostEqual(float(lost), 100 * (1 - ratio), delta=0.1)
 
     def test_slow_nics_under_a_non_blocking_network_get_the_lost_time(self) -> None:
         # The uplinks are as slow as the NICs, so faster NICs alone would gain nothing.
@@ -258,7 +259,8 @@ class Pictures(Commands):
         nics = "--set=topology.node.nic_bandwidth="
         svg = picture_of(self.page("predict", "job.json", nics + "25 Gb/s"))
         lost = {level: float(share) for level, share in re.findall(r">([\w ]+): [^<]* lost \(([\d.]+) %\)<", svg)}
-        slow, fast = (self.answer("predict", "job.json", f"{nics}{speed} Gb/s")["simulated"]["step_time_s"] for speed in (25, 400))
+        slow, fast = (self.answer("predict", "job.json", f"{nics}{speed} Gb/s")["simulated"]["step_time_s"]
+                      for speed in (25, 400))
         self.assertGreater(lost["NICs"], 100 * (1 - fast / slow))
         self.assertLess(lost["leaf uplinks"], 1)
 

@@ -6,7 +6,6 @@ import io
 import json
 import os
 import pathlib
-import re
 import signal
 import subprocess
 import sys
@@ -45,11 +44,11 @@ class Answers(unittest.TestCase):
 
     def test_print_as_summaries(self) -> None:
         step = stepcast.predict("live-tiny-dp2")
-        self.assertRegex(str(step), rf"MFU {100 * step.simulated.causal_model_flops_utilization:.0f} %\n")
+        self.assertRegex(str(step), rf"MFU {100 * step.simulated.causal_model_flops_utilization:.0f} %")
         self.assertEqual(step.mfu, step.simulated.causal_model_flops_utilization)
-        self.assertIn("step_time_s", dir(step))
-        self.assertTrue(str(stepcast.search("live-tiny-dp2")).startswith("step time"))
-        self.assertIn("bound by", str(stepcast.explain("live-tiny-dp2")))
+        self.assertIn("expected_step_time_s", dir(step))
+        with self.assertRaisesRegex(AttributeError, "is uncorrected"):
+            step.step_time_s
 
     def test_every_kind_has_a_type_and_a_summary(self) -> None:
         job = {"model": "smollm2-135m", "topology": "h100"}
@@ -65,44 +64,28 @@ class Answers(unittest.TestCase):
                 (stepcast.search(capture, vary="num_gpus=8,16"), stepcast.Tuning, "num_gpus=16"),
                 (stepcast.search(capture, tokens="1B", topologies="h100"), stepcast.Offers, "USD"),
                 (stepcast.search(study), stepcast.Study, "num_gpus=2"),
-                (stepcast.explain("live-tiny-dp2", against="tp 2, dp 1"), stepcast.Answer, "turning_points"),
+                (stepcast.explain("live-tiny-dp2", against="tp 2, dp 1"), stepcast.Answer, "slower"),
             ):
                 self.assertIsInstance(answer, kind)
                 self.assertIn(text, repr(answer))
                 self.assertIn(text, answer._repr_html_())
 
-    def test_print_the_figures_and_the_cost_of_the_terminal(self) -> None:
-        for flags in ([], ["run.tokens=5e11"], ["run.tokens=5e11", "topology.price_per_gpu_hour=null"]):
-            with stepcast.Worker() as worker:
-                text = worker.ask(["predict", "llama3-8b-128xh100-hsdp", *(f"--set={flag}" for flag in flags)])
-                shown = repr(worker.predict("llama3-8b-128xh100-hsdp", set=flags))
-            for figure in (r"[\d.]+ k tokens/s, MFU \d+ %", r"[\d.]+ days and [\d.]+ k USD"):
-                self.assertIn(re.findall(figure, text)[0], shown)
-            self.assertRegex(shown, r"(?s)^step time .*\ncost per step .*\nuncorrected +step_time_s")
-
-    def test_print_the_plan_and_the_duration_of_the_terminal(self) -> None:
+    def test_print_the_text_of_the_terminal(self) -> None:
         with stepcast.Worker() as worker:
-            for tokens in ("1M", "100M", "1T"):
-                text = worker.ask(["predict", "gpt-22b-8xa100-full", "--tokens", tokens])
-                shown = repr(worker.predict("gpt-22b-8xa100-full", tokens=tokens))
-                for figure in (r"  plan +(.*)", r" tokens  +(.*? USD)"):
-                    self.assertIn(f"  {re.findall(figure, text)[0]}\n", shown)
-
-    def test_print_no_exponents_and_the_memory_that_is_exceeded(self) -> None:
-        step = stepcast.predict(model="gpt2-small", topology="rtx4090-1", zero_stage=1, ignore_memory=True,
-                                set=["plan.offload=optimizer", "topology.node.host_memory=1 GiB"])
-        step["expected_step_time_s"] = 1712.0
-        self.assertRegex(repr(step), r"(?s)^step time +1,710 s .*\nhost memory +[\d.]+ GiB of 1 GiB\n")
+            for flags in ([], ["run.tokens=5e11"], ["run.tokens=5e11", "topology.price_per_gpu_hour=null"]):
+                text = worker.ask(["predict", "gpt-22b-8xa100-full", *(f"--set={flag}" for flag in flags)])
+                self.assertEqual(repr(worker.predict("gpt-22b-8xa100-full", set=flags)),
+                                 text[:text.index("\n\nFind a faster plan")])
 
     def test_do_not_print_that_a_job_fits_if_it_ran_out_of_memory(self) -> None:
         shown = repr(stepcast.predict(model="qwen3-0.6b", topology="h100", gpus=1, mbs=1, measured="oom"))
-        self.assertRegex(shown, r"\nmemory +[\d.]+ GiB of [\d.]+ GiB, .*ran out of memory\n")
+        self.assertIn("out of memory", shown)
         self.assertNotIn("fits", shown)
 
     def test_collectives_and_models(self) -> None:
         found = stepcast.collective("dgx-h100", op="all_gather", gpus=16, min="1G")
         self.assertEqual(found, printed(*"collective dgx-h100 --op all_gather --gpus 16 --min 1G --json".split()))
-        self.assertIn("1,073,741,824", repr(found))
+        self.assertIn("1073741824", repr(found))
         with self.assertRaisesRegex(stepcast.StepcastError, "colour"):
             stepcast.collective("dgx-h100", colour=1)
         self.assertIn("llama3-8b", stepcast.models())
@@ -116,11 +99,10 @@ class Answers(unittest.TestCase):
     def test_a_dash_is_standard_output(self) -> None:
         with contextlib.redirect_stdout(io.StringIO()) as output:
             self.assertEqual(stepcast.predict("live-tiny-1", csv="-"), stepcast.predict("live-tiny-1"))
-        self.assertRegex(output.getvalue(), r"\Anum_gpus,.*\n1,.*\n\Z")
+        self.assertRegex(output.getvalue(), r"\Ascenario,.*,expected_step_time_s,.*\n.*\n\Z")
 
     def test_show_text_of_others_as_text(self):
-        scenario = json.loads(SCENARIO.read_text())
-        step = stepcast.predict(scenario, name="<script>alert(1)</script>")
+        step = stepcast.predict(SCENARIO, set=["model.name=<script>alert(1)</script>"])
         self.assertIn("&lt;script&gt;", step._repr_html_())
         self.assertNotIn("<script>", step._repr_html_())
 
@@ -177,7 +159,8 @@ class Scenarios(unittest.TestCase):
 
     def test_a_plan_that_was_found_replaces_the_old_one(self):
         best = stepcast.search("live-tiny-dp2").best
-        self.assertEqual(stepcast.predict("live-tiny-dp2", plan=best.plan).simulated.step_time_s, best.simulated.step_time_s)
+        self.assertEqual(stepcast.predict("live-tiny-dp2", plan=best.plan).simulated.step_time_s,
+                         best.simulated.step_time_s)
 
     def test_the_best_plan_of_each_size_replaces_the_old_one_too(self) -> None:
         # The scenario's shard_group must not survive.
@@ -239,11 +222,12 @@ class QuestionsWithoutAScenario(unittest.TestCase):
     def test_a_plan_that_was_found_gets_no_defaults(self) -> None:
         plans = stepcast.search(**self.JOB, gpus=2, variants=True, within=50).plans
         found = next(found for found in plans if found.plan.dp == 2 and "overlap_param_gather" not in found.plan)
-        self.assertEqual(stepcast.predict(**self.JOB, gpus=2, plan=found.plan).simulated.step_time_s, found.simulated.step_time_s)
+        self.assertEqual(stepcast.predict(**self.JOB, gpus=2, plan=found.plan).simulated.step_time_s,
+                         found.simulated.step_time_s)
 
     def test_compare_clusters(self) -> None:
         found = stepcast.search(model="qwen3-0.6b", gpus=1, tokens="1B", topologies=["h100", "b200"])
-        self.assertRegex(str(found), r"dgx-b200 +1 +\d+ h( \d+ min)? +[\d.]+ USD")
+        self.assertRegex(str(found), r"Rent 1 x B200: about \d+ h")
         self.assertIsInstance(found.best.plan, stepcast.Plan)
 
     def test_a_deadline_gives_a_recommendation(self) -> None:

@@ -108,7 +108,8 @@ class Profiles(unittest.TestCase):
         profile["operators"] = [{"key": "a" * 16, "name": "aten.mm", "time": "5 ms"}]
         (self.folder / "gpu.json").write_text(json.dumps(profile))
         in_fp32 = self.answer(PREDICT)
-        self.assertEqual(in_fp32["simulated"]["step_time_s"], self.answer("predict run.json")["simulated"]["step_time_s"])
+        self.assertEqual(in_fp32["simulated"]["step_time_s"],
+                         self.answer("predict run.json")["simulated"]["step_time_s"])
         self.assertIn("faster than the peak rates", in_fp32["warnings"][1])
         self.capture(tf32=True)
         in_tf32 = self.answer(PREDICT)

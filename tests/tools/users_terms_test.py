@@ -160,7 +160,8 @@ class Spellings(Case):
         self.stepcast(f"search {job} --network tcp --effort 0.02 -o alone.json")
         saved = [json.loads((self.folder / name).read_text())["topology"] for name in ("tcp.json", "alone.json")]
         self.assertEqual(*saved)
-        tcp, own = (self.answer(f"predict {job} --mbs 1 {flag}")["simulated"]["step_time_s"] for flag in ("--network tcp", ""))
+        tcp, own = (self.answer(f"predict {job} --mbs 1 {flag}")["simulated"]["step_time_s"]
+                    for flag in ("--network tcp", ""))
         self.assertGreater(tcp, own)
         self.stepcast(f"predict {self.JOB} --topology mi300x --gpus 16 --network efa", code=6)
 

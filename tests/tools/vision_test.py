@@ -110,7 +110,8 @@ class VisionLanguage(unittest.TestCase):
             self.assertEqual(run(f"search {question} -o {folder}/best.json").returncode, 0)
             best = self.answer(f"predict {folder}/best.json")
         self.assertEqual(best["tp"], 1)
-        self.assertLess(best["simulated"]["step_time_s"], 1.02 * self.answer(f"predict {question}")["simulated"]["step_time_s"])
+        self.assertLess(best["simulated"]["step_time_s"],
+                        1.02 * self.answer(f"predict {question}")["simulated"]["step_time_s"])
 
     def test_errors_name_the_fix(self) -> None:
         for line, code, message in (

@@ -1,6 +1,7 @@
 // The scenario fields that tables of measurements rely on, through the commands that users run.
 #include <gtest/gtest.h>
 
+#include "sim/base/copy_json.h"
 #include "sim/base/json_document.h"
 #include "tests/support/run_program.h"
 #include "tests/support/scratch_folder.h"
@@ -17,7 +18,11 @@ JsonDocument json_of(std::vector<std::string> words) {
 }
 
 double number(const JsonValue& object, const char* key) {
-  return object.member(key).value().as_number().value();
+  return member_at(object, key).value().as_number().value();
+}
+
+bool warns_of(const JsonValue& result, const std::string& words) {
+  return json_or_text(result.member("warnings").value()).find(words) != std::string::npos;
 }
 
 /// Returns the time of the entry of `compute` or `idle` with that name, or 0.
@@ -41,19 +46,18 @@ TEST(Placement, IdleGpusArePaidFor) {
               1e-6);
   const JsonValue run = result.member("run").value();
   EXPECT_NEAR(number(run, "rent_usd") / number(run, "time_s"), 144, 1e-6);
-  EXPECT_FALSE(result.member("doubts"));
+  EXPECT_FALSE(warns_of(result, "straddle"));
 
   const JsonValue full =
       json_of({"predict", kOnRacks, "--set", "placement.gpus_per_node=72"}).root();
   EXPECT_NEAR(number(full, "rent_per_step_usd") / number(full, "expected_step_time_s"), 128, 1e-6);
-  EXPECT_GT(number(full, "step_time_s"), 1.2 * number(result, "step_time_s"));
-  EXPECT_TRUE(full.member("doubts")) << "an expert-parallel group straddles the racks";
+  EXPECT_GT(number(full, "simulated.step_time_s"), 1.2 * number(result, "simulated.step_time_s"));
+  EXPECT_TRUE(warns_of(full, "straddle")) << "an expert-parallel group straddles the racks";
 }
 
 TEST(Placement, GroupsLargerThanANodeAreWarnedOf) {
   const JsonValue result = json_of({"predict", kOnRacks, "--set", "topology=dgx-b200"}).root();
-  EXPECT_NE(result.member("warning")->as_string()->find("(ep = 64) are larger than a node"),
-            std::string::npos);
+  EXPECT_TRUE(warns_of(result, "(ep = 64) are larger than a node"));
 }
 
 // On 144 GPUs, ep = 8 fills two racks and ep = 16 needs three.
@@ -67,7 +71,7 @@ TEST(Placement, ASearchPlacesEachPlanAsPredictDoes) {
   ASSERT_EQ(number(predicted, "idle_gpus"), 24);
   const JsonValue own =
       json_of({"search", file, "--fix", "tp,pp,zero_stage,recompute"}).root().member("own").value();
-  for (const char* key : {"step_time_s", "rent_per_step_usd"})
+  for (const char* key : {"simulated.step_time_s", "rent_per_step_usd"})
     EXPECT_NEAR(number(own, key) / number(predicted, key), 1, 1e-6) << key;
 }
 
@@ -91,11 +95,12 @@ TEST(DataLoader, LimitsTheStepInEveryCommand) {
   const JsonValue fast = json_of({"predict", scenario("1e9")}).root();
   EXPECT_EQ(share(fast, "idle", "waiting for the data loader"), 0);
   const JsonValue slow = json_of({"predict", scenario("2")}).root();
-  EXPECT_EQ(number(slow, "step_time_s"), 2);
-  EXPECT_NEAR(share(slow, "idle", "waiting for the data loader"), 2 - number(fast, "step_time_s"),
-              1e-9);
-  EXPECT_EQ(number(json_of({"explain", scenario("2")}).root(), "step_time_s"), 2);
-  EXPECT_EQ(number(*json_of({"search", scenario("2")}).root().member("own"), "step_time_s"), 2);
+  EXPECT_EQ(number(slow, "simulated.step_time_s"), 2);
+  EXPECT_NEAR(share(slow, "idle", "waiting for the data loader"),
+              2 - number(fast, "simulated.step_time_s"), 1e-9);
+  EXPECT_EQ(number(json_of({"explain", scenario("2")}).root(), "simulated.step_time_s"), 2);
+  EXPECT_EQ(
+      number(*json_of({"search", scenario("2")}).root().member("own"), "simulated.step_time_s"), 2);
 }
 
 // BERT-large's logits take 2 * 1024 * 30522 FLOPs a token, three times in a step. Masking a quarter
@@ -107,7 +112,8 @@ TEST(MaskedTokens, LogitsAreComputedForTheMaskedTokensOnly) {
       "training": {"global_batch_size": 2, "seq_len": 512}})";
     const JsonValue result =
         json_of({"predict", scenario, "--set", "model.masked_token_fraction=" + fraction}).root();
-    return 2 * number(result, "model_flops_per_gpu_per_s") * number(result, "step_time_s");
+    return 2 * number(result, "simulated.model_flops_per_gpu_per_s") *
+           number(result, "simulated.step_time_s");
   };
   EXPECT_NEAR((flops("1") - flops("0.25")) / (3.0 * 2 * 1024 * 30522 * 768), 1, 1e-6);
 }
@@ -126,7 +132,7 @@ TEST(WrittenScenarios, ArePredictedAndValidatedAsTheirRows) {
   const std::string out = folder.path("out");
   const JsonValue rows = json_of({"validate", table, "--write-scenarios", out}).root();
   const JsonValue second = rows.member("results")->elements()[1];
-  EXPECT_EQ(number(json_of({"predict", out + "/_._a+2.json"}).root(), "step_time_s"),
+  EXPECT_EQ(number(json_of({"predict", out + "/_._a+2.json"}).root(), "simulated.step_time_s"),
             number(second, "predicted_s"));
 
   const std::string clash = folder.write(

@@ -133,7 +133,7 @@ TEST(ValidationTable, TellsRowsFromRowsWithATime) {
   const std::string text = summary_text(sum_up("t", {timed("a", 10, 11), died}, {}));
   EXPECT_NE(text.find("     2      1    10.0 %"), std::string::npos) << text;
   const std::string nothing = summary_text(sum_up("t", {died}, {}));
-  EXPECT_NE(nothing.find("     1      0         -"), std::string::npos) << nothing;
+  EXPECT_NE(nothing.find("     1     0        -"), std::string::npos) << nothing;
   EXPECT_EQ(nothing.find('%', nothing.find("all ")), std::string::npos) << nothing;
 }
 

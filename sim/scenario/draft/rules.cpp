@@ -40,8 +40,9 @@ void imply_adapters(Draft& job) {
   const bool is_rl = job.has("rl");
   job.assume("training.adapters.rank", is_rl ? 32 : 16, "--lora-r");
   job.assume("training.adapters.targets", "all_linear", "--lora-target-modules");
-  // TRL's DPOTrainer disables all dropout, and verl's adapters have none.
-  if (!is_rl && job.get("training.objective") != "dpo")
+  // TRL's DPOTrainer disables all dropout, verl's adapters have none, and live runs support none.
+  const bool is_live = job.get("stack").value_or("").starts_with("stepcast-live");
+  if (!is_rl && !is_live && job.get("training.objective") != "dpo")
     job.assume("training.adapters.dropout", "0.05", "--lora-dropout");
 }
 

@@ -77,7 +77,7 @@ class BlockWriter {
       std::string text;
       for (const std::string& note : row.notes) text += (text.empty() ? "" : "; ") + note;
       longest_note = std::max(longest_note, text.size());
-      notes.push_back({cells.front(), cells.at(1), std::move(text)});
+      notes.push_back({cells.front(), cells.size() > 1 ? cells[1] : "", std::move(text)});
     }
     // Short notes become an extra column. Long notes would not fit next to the numbers, so they go
     // in a second table, which repeats the first two columns to identify the rows.
