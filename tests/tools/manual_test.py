@@ -66,7 +66,7 @@ def catalog():
         return manual_tables.listing_table(stepcast("list", category, "--all").split("\n", 1)[1]).rstrip()
     listed = json.loads(stepcast("list", "--json"))
     return "\n".join(f"## {category}\n\n{section(category, names)}\n" for category, names in listed.items()
-                     if isinstance(names, list) and not category.endswith("_details"))
+                     if isinstance(names, list) and not category.endswith(("_details", "warnings", "coded_notes")))
 
 
 def publishers() -> str:

@@ -254,6 +254,11 @@ void add_diagnose(Options& options, std::function<int()>& run) {
            "write the scenario's stack with the traced efficiencies and CPU times")
       .writes_file();
   arguments->verdict.declare(options);
+  options.introduce(
+      "Where does my step lose time against its prediction?\n"
+      "  stepcast diagnose traces --scenario job.json\n",
+      "--scenario --model --topology --gpus --rank --steps --write-points --write-profile "
+      "--write-stack --fail-if --tolerance --verbose --json --report");
   run = [arguments, &options] {
     resolve_traced_job(*arguments, options);
     return diagnose_command(*arguments);

@@ -62,17 +62,20 @@ Answer jobs_answer(const SharedCluster& cluster, const SharedPrediction& predict
     jobs.push_back(outcome_figures(cluster.jobs[id], prediction.jobs[id]));
   const auto document = [&, jobs](Detail detail) {
     Document text(detail);
-    text.title(fmt::format("{}: {} on {}", cluster.name, counted(std::ssize(jobs), "job"),
-                           cluster.topology.name));
-    text.table(table_of(
-        jobs, {{"name", "job"},
-               {"gpus_text", "GPUs"},
-               {"start_s", "start"},
-               {"steps", "steps"},
-               {"expected_step_time_alone_s", "alone"},
-               {"expected_step_time_s", "together"},
-               {"slowdown", "slowdown", [](double ratio) { return fmt::format("{:.4f}", ratio); }},
-               {"grade", "grade"}}));
+    text.title(fmt::format("{}{}: {} on {}", detail == Detail::kPage ? "" : "# ", cluster.name,
+                           counted(std::ssize(jobs), "job"), cluster.topology.name));
+    const auto ratio = [](double value) { return fmt::format("{:.4f}", value); };
+    Table table = table_of(jobs, {{"name", "job"},
+                                  {"gpus_text", "GPUs"},
+                                  {"start_s", "start"},
+                                  {"steps", "steps"},
+                                  {"expected_step_time_alone_s", "alone"},
+                                  {"expected_step_time_s", "together"},
+                                  {"slowdown", "slowdown", ratio},
+                                  {"grade", "grade"}});
+    table.indent = 0;
+    table.columns[1].is_text = false;
+    text.table(std::move(table));
     text.paragraph(own_runs_paragraph(cluster.jobs.front().scenario));
     add_hot_links(text, prediction.hot_links);
     return text;
