@@ -235,6 +235,19 @@ Datum run_figures(const Scenario& scenario, const Report& report) {
                       {"network_usd", run.network}});
 }
 
+Figures memory_part_figures(const StageMemory& stage) {
+  const auto at_peak = [&](BufferCategory category) {
+    return stage.peak.at_peak[static_cast<std::size_t>(category)];
+  };
+  using enum BufferCategory;
+  return {{"weights_bytes", at_peak(kParameters)},
+          {"gradients_bytes", at_peak(kGradients)},
+          {"optimizer_bytes", at_peak(kOptimizerState)},
+          {"activations_bytes", at_peak(kActivations)},
+          {"workspace_and_communication_bytes", at_peak(kWorkspace) + at_peak(kCommunication)},
+          {"allocator_and_driver_bytes", stage.reserved - stage.peak.total}};
+}
+
 Figures hot_link_figures(const HotLink& link) {
   const auto load = [](const auto& of_group) {
     const auto& [group, share] = of_group;
@@ -281,6 +294,7 @@ Figures memory_figures(const Scenario& scenario, const Report& report) {
           feature_figures(report),
           fullest_stage_figures(report),
           {"stages", list_of(report.memory, stage_figures)},
+          {"parts", memory_part_figures(report.memory[report.fullest_stage])},
           noted(report.notes)};
 }
 

@@ -36,6 +36,9 @@ Figures report_figures(const Scenario& scenario, const Job& job, const Simulatio
 /// Returns the figures of the configuration and the memory, for a report without times.
 Figures memory_figures(const Scenario& scenario, const Report& report);
 
+/// Divides the reserved memory of `stage` as the table of `stepcast memory` does.
+Figures memory_part_figures(const StageMemory& stage);
+
 Figures hot_link_figures(const HotLink& link);
 
 /// Returns the duration and cost of the whole run, or an absent value if `report` has no run.

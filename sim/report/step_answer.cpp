@@ -11,6 +11,7 @@
 #include "sim/report/facts_report.h"
 #include "sim/report/host_report.h"
 #include "sim/report/measured_report.h"
+#include "sim/report/report_json.h"
 
 namespace stepcast {
 namespace {
@@ -61,21 +62,18 @@ void add_fit_condition(Document& document, const Report& report) {
 
 /// Returns a bar chart of the stage's reserved memory by category, scaled to the GPU's capacity.
 Table memory_bars(const StageMemory& stage) {
-  const auto at_peak = [&](BufferCategory category) {
-    return stage.peak.at_peak[static_cast<std::size_t>(category)];
-  };
-  using enum BufferCategory;
-  const std::pair<const char*, Bytes> parts[] = {
-      {"weights", at_peak(kParameters)},
-      {"gradients", at_peak(kGradients)},
-      {"optimizer", at_peak(kOptimizerState)},
-      {"activations", at_peak(kActivations)},
-      {"workspace and communication", at_peak(kWorkspace) + at_peak(kCommunication)},
-      {stage.reserved < stage.peak.total ? "correction by your runs" : "allocator and driver",
-       stage.reserved - stage.peak.total}};
+  const std::string labels[] = {
+      "weights",
+      "gradients",
+      "optimizer",
+      "activations",
+      "workspace and communication",
+      stage.reserved < stage.peak.total ? "correction by your runs" : "allocator and driver"};
+  const auto full = static_cast<double>(std::max(stage.reserved, stage.capacity).value());
+  const Figures parts = memory_part_figures(stage);
   Table table{.columns = {text_column("part"), "size"}, .has_header = false};
-  for (const auto& [name, size] : parts)
-    table.add({name, to_text(size)}).bar = size / std::max(stage.reserved, stage.capacity);
+  for (const Figure& part : parts.all())
+    table.add({labels[table.rows.size()], part.value.text()}).bar = *part.value.number() / full;
   return table;
 }
 

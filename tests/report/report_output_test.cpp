@@ -107,7 +107,9 @@ TEST(MemoryJson, HoldsTheMemoryKeysOfTheResult) {
   const Figures memory = memory_figures(small.scenario, report);
   const Figures whole = report_figures(small.scenario, small.job, small.simulation, report);
   for (const Figure& figure : memory.all())
-    EXPECT_EQ(json_text(whole.at(figure.key)), json_text(figure.value)) << figure.key;
+    if (figure.key != "parts") {
+      EXPECT_EQ(json_text(whole.at(figure.key)), json_text(figure.value)) << figure.key;
+    }
   EXPECT_TRUE(memory.at("expected_step_time_s").is_absent());
   EXPECT_EQ(memory.at("stages").list()->size(), 1u);
 }

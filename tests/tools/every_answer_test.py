@@ -41,6 +41,7 @@ OTHER_QUESTIONS = ["list models", "topology h100 --gpus 16", "topology h100 --gp
 # Other tests cover these, which need a script, traces, measurements or real kernels.
 NEED_MORE = {"capture", "replay", "diagnose", "fit", "calibrate-network", "profile", "live"}
 WITHOUT_ANSWER = {"serve", "import", "export", "prune", "schema", "program", "worker", "completion", "manual"}
+NUMBER = r"-?\d+(\.\d+)?(e[+-]\d+)?"
 UNITS = {"us": 1e-6, "ms": 1e-3, "s": 1, "MiB": 2**20, "GiB": 2**30}
 
 
@@ -135,7 +136,7 @@ class EveryAnswer(unittest.TestCase):
                 self.assertAlmostEqual(float(lines[-1]["predicted_s"]), len(lines) * method["expected_step_time_s"])
                 continue
             for line in lines:
-                figures = {key: float(cell) for key, cell in line.items() if re.fullmatch(r"-?\d[\d.e+-]*", cell)}
+                figures = {key: float(cell) for key, cell in line.items() if re.fullmatch(NUMBER, cell)}
                 with self.subTest(question):
                     self.assertTrue(any(all(row.get(key) in (value, line[key], [value])
                                             for key, value in figures.items()) for row in candidates), line)

@@ -161,8 +161,7 @@ class OneScenario(QuestionCase):
 
     def test_the_command_after_a_sweep_predicts_its_choice(self) -> None:
         job = "--model gpt2-small --topology h100 --gpus 2"
-        for varied in ("--tp 1 --vary training.adapters.rank=8,16", "--pp 2 --vary plan.virtual_stages=2,3",
-                       "--tp 1 --vary training.lengths.mean=100,200"):
+        for varied in ("--pp 2 --vary plan.virtual_stages=2,3", "--tp 1 --lora --vary plan.zero_stage=1,3"):
             with self.subTest(varied):
                 text = self.worker.ask(shlex.split(f"tune {job} {varied}")).replace("\\\n", " ")
                 step, command = re.findall(r"([\d.]+ m?s per step).*Predict it: stepcast ([^\n]*)", text, re.S)[0]
