@@ -123,8 +123,7 @@ std::optional<RunWords> run_words(const Scenario& scenario, const Report& report
   RunWords words{.amount = cost.amount};
   if (!cost.ends) return words;
   words.time = duration_text(cost.time);
-  words.remarks =
-      report.run ? rental_remarks(scenario, *report.run) : "without downtime";
+  words.remarks = report.run ? rental_remarks(scenario, *report.run) : "without downtime";
   const auto owned = owned_cost(scenario, report);
   if (!owned && cost.rent == Dollars(0)) return words;
   words.is_owned = owned.has_value();
