@@ -99,6 +99,7 @@ def effect_of(settings: Json, job: Path, predicted: Json) -> str:
         again = json.loads(stepcast("predict", job, "--json", "--ignore-memory", *flags))
     except Rejected as error:
         return f"stepcast rejects that: {error}"
+    again, predicted = ({**report, **report["simulated"]} for report in (again, predicted))
     return ", ".join(f"{key} {again[key] / predicted[key] - 1:+.1%}" for key in ("step_time_s", "peak_memory_bytes")
                      if not math.isclose(again[key], predicted[key], rel_tol=TOLERANCE))
 

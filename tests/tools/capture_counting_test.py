@@ -25,7 +25,7 @@ class Counting(InAFolder):
                 capture = self.loop(name)
                 report = capture.report
                 self.assertEqual((report["global_batch_size"], capture.warnings), (samples, []))
-                per_second = report.get("tokens_per_s") or report["samples_per_s"]
+                per_second = report["simulated"].get("tokens_per_s") or report["simulated"]["samples_per_s"]
                 self.assertAlmostEqual(per_second * report["simulated"]["step_time_s"], tokens_or_samples, 3)
                 self.assertRegex(report["counted"]["batch_source"], r" at counting.py:\d+$")
 

@@ -358,7 +358,7 @@ class Models(Importing):
         for method in ("fp8", "mxfp4"):
             run = self.check({"quant_method": method})
             self.assertEqual(run.returncode, 0, run.stderr)
-            for key in ("precision", "trainable_parameters", "peak_memory_bytes", "step_time_s"):
+            for key in ("precision", "trainable_parameters", "peak_memory_bytes", "simulated"):
                 self.assertEqual(json.loads(run.stdout)[key], unquantized[key], (method, key))
 
 

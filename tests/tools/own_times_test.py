@@ -86,6 +86,7 @@ class OwnTimes(unittest.TestCase):
         for length in (4096, 3072):
             job = {"stack": original, "training": {**TRAINING, "seq_len": length}}
             before, after = (self.answer("predict", **fields) for fields in (job, {**job, **files}))
+            before, after = ({**report, **report["simulated"]} for report in (before, after))
             for key in ("step_time_s", "expected_step_time_s"):
                 with self.subTest(stack=original, files=list(files), length=length, key=key):
                     self.assertAlmostEqual(after[key] / before[key], 1, delta=0.02)

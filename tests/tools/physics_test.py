@@ -84,7 +84,8 @@ class Physics(unittest.TestCase):
                 for key in "step_time_s", "expected_step_time_s":
                     with self.subTest(key=key, plan=job["plan"], before=job["topology"]["fabric"],
                                       after=worse["topology"]):
-                        self.assertGreater(after[key] / before[key], 1 - TOLERANCE)
+                        slow, fast = ({**report, **report["simulated"]}[key] for report in (after, before))
+                        self.assertGreater(slow / fast, 1 - TOLERANCE)
 
     def test_a_thinner_spine_of_a_small_pod_is_slower(self) -> None:
         fabric = {"kind": "fat_tree", "nodes_per_leaf": 4, "leaves_per_pod": 2, "routing": "hashed"}

@@ -81,7 +81,7 @@ class ProbeCase(unittest.TestCase):
                               env={"PATH": f"{self.work}/bin:/usr/bin:/bin", **environment})
 
     def step_times(self, factor: float, *changes: str) -> list[float]:
-        return [factor * self.predicted(probe, *changes)["step_time_s"] for probe in self.probes()]
+        return [factor * self.predicted(probe, *changes)["simulated"]["step_time_s"] for probe in self.probes()]
 
 
 class Choice(ProbeCase):
@@ -145,7 +145,7 @@ class Script(ProbeCase):
         self.assertIn("all_gather_perf is not on PATH", result.stdout)
         after = self.predicted(target, "--measured", self.folder)
         self.assertEqual(after["evidence"]["own_runs"], len(plan["probes"]))
-        self.assertAlmostEqual(after["expected_step_time_s"] / after["step_time_s"], 1.3, delta=0.04)
+        self.assertAlmostEqual(after["expected_step_time_s"] / after["simulated"]["step_time_s"], 1.3, delta=0.04)
         self.assertAlmostEqual(after["relative_sigma"] / plan["after"]["relative_sigma"], 1, delta=0.3)
 
     def test_it_survives_failures_and_resumes(self) -> None:
@@ -177,11 +177,12 @@ class Script(ProbeCase):
         self.assertEqual((self.work / "started").read_text().count("1 one\n"), on_two_nodes)
         self.assertIn("-np 16 -H one:8,two:8", (self.work / "mpirun.arguments").read_text())
         after = self.predicted(FSDP, "--measured", self.folder)
-        self.assertGreater(after["step_time_s"], 1.03 * self.predicted(FSDP)["step_time_s"])
-        self.assertAlmostEqual(after["expected_step_time_s"] / self.predicted(FSDP, *slow)["step_time_s"], 1, delta=0.1)
+        self.assertGreater(after["simulated"]["step_time_s"], 1.03 * self.predicted(FSDP)["simulated"]["step_time_s"])
+        self.assertAlmostEqual(after["expected_step_time_s"] / self.predicted(FSDP, *slow)["simulated"]["step_time_s"],
+                               1, delta=0.1)
         elsewhere = {**FSDP, "topology": "aws-p5"}
-        self.assertEqual(self.predicted(elsewhere, "--measured", self.folder)["step_time_s"],
-                         self.predicted(elsewhere)["step_time_s"])
+        self.assertEqual(self.predicted(elsewhere, "--measured", self.folder)["simulated"]["step_time_s"],
+                         self.predicted(elsewhere)["simulated"]["step_time_s"])
 
     def test_a_failed_benchmark_is_a_failure(self) -> None:
         self.plan(FSDP, 8)
@@ -278,9 +279,9 @@ class Accuracy(ProbeCase):
         self.plan(FSDP, 16)
         for number, probe in enumerate(self.probes(), 1):
             probe_accuracy.write_measured(self.folder / f"probe-{number}.json", probe,
-                                          self.predicted(probe, *slow)["step_time_s"])
+                                          self.predicted(probe, *slow)["simulated"]["step_time_s"])
         after = self.predicted(FSDP, "--measured", self.folder)
-        real = self.predicted(FSDP, *slow)["step_time_s"]
+        real = self.predicted(FSDP, *slow)["simulated"]["step_time_s"]
         self.assertAlmostEqual(after["expected_step_time_s"] / real, 1, delta=0.15)
         factors = {part["name"]: part["factor"] for part in after["evidence"]["unknowns"]}
         self.assertGreater(factors["network"], 3)
@@ -289,7 +290,7 @@ class Accuracy(ProbeCase):
     def test_on_cpus_the_overhead_of_small_probes_does_not_carry_over(self) -> None:
         def with_overhead(scenario: dict[str, Any]) -> float:
             predicted = self.predicted(scenario)
-            return float(predicted["step_time_s"] * (1 + 4 * predicted["evidence"]["cpu_load"]))
+            return float(predicted["simulated"]["step_time_s"] * (1 + 4 * predicted["evidence"]["cpu_load"]))
         target = probe_accuracy.cpu_job(320, "ddp", micro_batch=3, steps=2)
         self.plan(target, 2)
         for number, probe in enumerate(self.probes(), 1):

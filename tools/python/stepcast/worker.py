@@ -53,7 +53,7 @@ def _issue_warnings(answer: Answer) -> None:
     level, frame = 1, sys._getframe()
     while frame.f_back is not None and frame.f_globals.get("__package__") == __package__:
         level, frame = level + 1, frame.f_back
-    for note in {note.text: note for note in answer.coded_notes if note.kind == "warning"}.values():
+    for note in {note.text: note for note in answer.coded_notes if note.text in answer.warnings}.values():
         warning = StepcastWarning(note.text)
         warning.code, warning.fields = note.code, note.fields
         warnings.warn(warning, stacklevel=level)
