@@ -244,6 +244,7 @@ for change in hub.get_session().post, hub.get_session().put, hub.get_session().d
         print("refused:", error)"""
         for mechanism in "", "landlock", "library":
             output = self.captured("python", "-c", program, code=3, STEPCAST_ISOLATION=mechanism, **self.variables)
+            output = re.sub(r"isolation: blocked .*\n", "", output)  # Another process prints this, at any moment.
             self.assertRegex(output, r'"n_head": 1} \[\]\n(refused: .*--allow-network.*\n){3}refused: .*unreachable')
         self.assertEqual(Hub.requests.count("GET /cdn"), 1)
         self.assertEqual({request for request in Hub.requests if request.startswith(("P", "D")) or "delete" in request},

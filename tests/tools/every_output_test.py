@@ -61,7 +61,8 @@ FILE_OUTPUTS = {
     "export simgrid-platform cluster.json --gpus 8": "--output",
     "export launch tune.json --checkpoint a/b --dataset data.jsonl": "--output",
     "prune model.json --layers 1": "--output", "topology cluster.json --gpus 16": "--svg --report --csv",
-    "jobs jobs.json": "--trace", "replay step --topology cluster.json": "--report",
+    "jobs jobs.json": "--trace --report --csv", "replay step --topology cluster.json": "--report --csv",
+    "memory job.json": "--report --csv",
     "diagnose kineto.json --scenario job.json": "--report --csv --write-points --write-profile --write-stack",
     "fit": "--template", FIT + "gemm_efficiency": "--output --report --csv", "validate timed.json": "--report --csv",
     "probe ddp.json --output probes": "--report --csv",
@@ -238,7 +239,8 @@ class EveryOutput(FolderCase):
         output = r"^  (?:-\w,)?(--[\w-]+)\S* (?:FILE|FOLDER|VALUE\s+(?:also )?(?:write|save|draw|plot|append) )"
         declared = {(command, flag) for command in commands
                     for flag in re.findall(output, self.shell(f"$S {command} --help-all").stdout, re.M)}
-        lines = *file_outputs(), *DERIVED_OUTPUTS, *SLOW_DERIVED_OUTPUTS
+        # A capture writes its page and CSV as predict does.
+        lines = *file_outputs(), *DERIVED_OUTPUTS, *SLOW_DERIVED_OUTPUTS, "capture --report", "capture --csv"
         self.assertEqual(declared, {(line.split()[0], line.split()[-1]) for line in lines})
 
     def test_keeps_each_input_even_behind_a_link(self) -> None:

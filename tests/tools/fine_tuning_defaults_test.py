@@ -52,7 +52,7 @@ class Defaults(FineTuningTest):
         switched = self.memory(flags, "stack.sharding=deepspeed")
         written = self.memory(flags, 'stack={"like": "transformers", "sharding": "deepspeed"}')
         self.assertEqual(written["stages"], switched["stages"])
-        self.assertIn("recompute full", written["plan"])
+        self.assertIn("recompute full", written["plan_text"])
         self.assertAlmostEqual(self.bytes_per_parameter(written, "optimizer_state"), 12 / 8, 2)
 
     def test_a_stored_scenario_keeps_master_weights_and_the_plain_loss(self) -> None:

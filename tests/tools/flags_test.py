@@ -71,7 +71,8 @@ CONTEXTS = {"--ignore-memory": ["--topology small.json"], "--headroom": ["--topo
             "--samples": ["--mean-length 300", "--mean-length 1500 --headroom 90 --topology h100"],
             "--within": ["--topologies dgx-h100,meta-roce-h100 --gpus 16"]}
 # These flags change how a result is computed, and only sometimes the result itself.
-OF_THE_WORK = ("--workers", "--exhaustive", "--effort", "--no-fold")
+# In some answers, --verbose only lifts the limit on the number of warnings.
+OF_THE_WORK = ("--workers", "--exhaustive", "--effort", "--no-fold", "--verbose")
 
 
 def flags_of(command: str) -> dict[str, bool]:

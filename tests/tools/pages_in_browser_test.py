@@ -64,7 +64,7 @@ class BrowserTest(unittest.TestCase):
         with tempfile.TemporaryDirectory() as folder, browser.Browser() as page:
             table = pathlib.Path(folder) / "plans.csv"
             show(page, pathlib.Path(folder) / "plans.html", *SEARCH, "--csv", str(table))
-            wanted = [row["plan"] for row in csv.DictReader(table.read_text().splitlines())
+            wanted = [row["plan_text"] for row in csv.DictReader(table.read_text().splitlines())
                       if (row["tp"], row["num_gpus"]) == ("4", "16")][:50]
             self.assertTrue(wanted)
             self.assertNotEqual(page.value(shown), wanted)

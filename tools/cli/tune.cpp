@@ -46,7 +46,7 @@ void add_next_step(Document& document, const SweepRow& chosen, const Workload& w
 
 int tune_command(const TuneArguments& arguments, const Options& flags) {
   const Library library = find_library();
-  SweptJobs varied = sweep_of(arguments.varied.fields(), arguments.job, flags, library,
+  SweptJobs varied = sweep_of(arguments.varied.fields(), arguments.job, library,
                               [&](const ScenarioArguments& job) { return job.workload(library); });
   JobSweep& sweep = varied.sweep;
   if (arguments.trains) {

@@ -50,7 +50,8 @@ class AnswerNotes {
         first.push_back({.note = note, .is_general = true});
     }
     entries.insert(entries.begin(), first.begin(), first.end());
-    std::ranges::stable_partition(entries, [&](const Entry& entry) { return !is_aside(entry); });
+    std::stable_partition(entries.begin(), entries.end(),
+                          [&](const Entry& entry) { return !is_aside(entry); });
   }
 
   /// Returns whether `entry` is only about alternatives to the recommended row.

@@ -95,8 +95,10 @@ struct Figure {
   Figure(std::string name, Datum datum) : key(std::move(name)), value(std::move(datum)) {}
   /// Stands for all the figures and notes of `others`, which must be an object or absent.
   template <typename Others>
-  requires std::same_as<Others, Figures> || std::same_as<Others, Datum> Figure(Others others)
-      : value(std::move(others)) {}  // NOLINT(google-explicit-constructor)
+  requires(std::same_as<Others, Figures> || std::same_as<Others, Datum>)
+      // NOLINTNEXTLINE(google-explicit-constructor)
+      Figure(Others others)
+      : value(std::move(others)) {}
 
   std::string key;
   Datum value;

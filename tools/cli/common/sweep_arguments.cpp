@@ -70,8 +70,7 @@ std::vector<TunedField> VaryArguments::fields(std::vector<TunedField> leading) c
   return leading;
 }
 
-SweptJobs sweep_of(std::vector<TunedField> fields, ScenarioArguments job, const Options& flags,
-                   const Library& library,
+SweptJobs sweep_of(std::vector<TunedField> fields, ScenarioArguments job, const Library& library,
                    const std::function<Workload(const ScenarioArguments&)>& resolve) {
   const std::vector<std::string> names = take_scenarios(fields, job.name());
   SweptJobs result{.sweep = {.fields = {}, .jobs = {}, .sets = job.set_values()}, .jobs = {}};
@@ -108,10 +107,6 @@ SweptJobs sweep_of(std::vector<TunedField> fields, ScenarioArguments job, const 
                                  .with_defaults = with_defaults});
     result.jobs.push_back(std::move(workload));
   }
-  result.sweep.compares_runs =
-      job.tokens() || flags.is_given("--samples") || flags.is_given("--epochs") ||
-      flags.is_given("--allowance") ||
-      std::ranges::any_of(fields, [](const auto& field) { return field.name.starts_with("run."); });
   result.sweep.fields = std::move(fields);
   return result;
 }

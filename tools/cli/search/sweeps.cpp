@@ -225,7 +225,7 @@ int search_sweep(const SearchArguments& arguments, const Library& library) {
     throw Error(ErrorKind::kUsage,
                 "a sweep takes one value of --gpus; to compare several, use --vary gpus=64,128");
   SweptJobs varied = sweep_of(
-      fields_of(arguments), arguments.scenario, *arguments.declared, library,
+      fields_of(arguments), arguments.scenario, library,
       [&](const ScenarioArguments& job) { return compared_workload(job, arguments, library); });
   JobSweep& sweep = varied.sweep;
   sweep.goal = goal_named(arguments.goal);

@@ -211,7 +211,7 @@ class OffersText {
     if (comparison_.left_out.empty()) add(rejected_text(false));
     std::vector<std::string> cautions =
         list_of(cautions_on_first(comparison_, today_), &ChoiceCaution::brief);
-    cautions.erase(std::ranges::unique(cautions).begin(), cautions.end());
+    cautions.erase(std::unique(cautions.begin(), cautions.end()), cautions.end());
     const std::size_t required = add_price_caution(cautions);
     std::size_t shown = 0;
     while (shown < std::min(cautions.size(), kMaxCautions) &&

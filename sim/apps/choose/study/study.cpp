@@ -150,10 +150,7 @@ JobSweep load_study(const std::string& file) {
   Problems problems;
   const std::filesystem::path path(file.starts_with('{') ? "study" : file);
   Fields fields(study_root(file), problems);
-  JobSweep sweep{.fields = {},
-                 .jobs = {},
-                 .study = fields.text("name", path.stem().string()),
-                 .compares_runs = true};
+  JobSweep sweep{.fields = {}, .jobs = {}, .study = fields.text("name", path.stem().string())};
   const auto vary = fields.required_child("vary");
   const auto own = member_at(fields.value(), "vary.scenario")
                        ? fields.child("scenario")

@@ -142,7 +142,7 @@ SweepRow JobSweep::row_with(TunedValues values) const {
 }
 
 ComparedKeys JobSweep::compared_keys() const {
-  if (compares_runs && std::ranges::all_of(rows, [](const SweepRow& row) {
+  if (std::ranges::all_of(rows, [](const SweepRow& row) {
         return row.number("run.time_s") || !row.number("expected_step_time_s");
       }))
     return {"run.time_s", "run.billed_usd", "run.energy_j", "run.owned_cost_usd", true};

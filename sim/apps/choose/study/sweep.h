@@ -49,7 +49,8 @@ struct SweepRow {
   }
 };
 
-/// The keys of the figures by which rows are compared: for 10^12 tokens, or for the whole run.
+/// The keys of the figures by which rows are compared: for the whole run if all have one, and
+/// otherwise for 10^12 tokens.
 struct ComparedKeys {
   std::string time, rent, energy, owned_cost;
   bool is_of_run = false;
@@ -69,7 +70,6 @@ struct JobSweep {
   double within = 0.05;  ///< the fraction by which the chosen row may be worse than the best
   /// The fraction of GPU memory that a kept plan must leave free, counting cached blocks as free.
   double headroom = 0;
-  bool compares_runs = false;  ///< The rows are compared by their whole runs, if all have one.
   /// For a captured script: returns a row's overrides, and captures the script again if necessary.
   std::function<std::vector<std::string>(const SweepRow&)> capture = {};
   std::function<void(std::size_t done, std::size_t total)> progress = {};
