@@ -19,6 +19,7 @@
 #include "sim/scenario/spellings.h"
 #include "tools/cli/commands.h"
 #include "tools/cli/common/answer.h"
+#include "tools/cli/common/output.h"
 
 namespace stepcast::cli {
 namespace {

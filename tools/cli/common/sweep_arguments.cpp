@@ -70,7 +70,8 @@ std::vector<TunedField> VaryArguments::fields(std::vector<TunedField> leading) c
   return leading;
 }
 
-SweptJobs sweep_of(std::vector<TunedField> fields, ScenarioArguments job, const Library& library,
+SweptJobs sweep_of(std::vector<TunedField> fields, const ScenarioArguments& job,
+                   const Library& library,
                    const std::function<Workload(const ScenarioArguments&)>& resolve) {
   const std::vector<std::string> names = take_scenarios(fields, job.name());
   SweptJobs result{.sweep = {.fields = {}, .jobs = {}, .sets = job.set_values()}, .jobs = {}};

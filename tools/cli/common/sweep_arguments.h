@@ -27,7 +27,8 @@ struct SweptJobs {
 
 /// Returns an unanswered sweep of `fields`. `resolve` gets `job` with each varied scenario.
 /// `library` must outlive the result.
-SweptJobs sweep_of(std::vector<TunedField> fields, ScenarioArguments job, const Library& library,
+SweptJobs sweep_of(std::vector<TunedField> fields, const ScenarioArguments& job,
+                   const Library& library,
                    const std::function<Workload(const ScenarioArguments&)>& resolve);
 
 /// Returns sweep_answer() with the page of a comparison of networks, if the sweep is one.

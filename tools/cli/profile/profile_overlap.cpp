@@ -12,6 +12,7 @@
 #include "sim/base/printed.h"
 #include "sim/topology/generation.h"
 #include "tools/cli/commands.h"
+#include "tools/cli/common/output.h"
 #include "tools/cli/common/stack_file.h"
 #include "tools/cli/profile_files.h"
 

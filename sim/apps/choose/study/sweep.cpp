@@ -142,9 +142,12 @@ SweepRow JobSweep::row_with(TunedValues values) const {
 }
 
 ComparedKeys JobSweep::compared_keys() const {
-  if (std::ranges::all_of(rows, [](const SweepRow& row) {
-        return row.number("run.time_s") || !row.number("expected_step_time_s");
-      }))
+  const auto rows_with = [&](const char* key) {
+    return std::ranges::count_if(rows,
+                                 [&](const SweepRow& row) { return row.number(key).has_value(); });
+  };
+  if (const auto runs = rows_with("run.time_s");
+      runs > 0 && runs == rows_with("expected_step_time_s"))
     return {"run.time_s", "run.billed_usd", "run.energy_j", "run.owned_cost_usd", true};
   return {"time_per_trillion_tokens_s", "billed_per_trillion_tokens_usd",
           "energy_per_trillion_tokens_j", "owned_cost_per_trillion_tokens_usd"};
