@@ -127,7 +127,9 @@ class EveryAnswer(unittest.TestCase):
 
     def test_each_line_of_a_csv_is_an_object_of_the_json(self) -> None:
         for question, answer in self.answers.items():
-            candidates = [cells(inner) for inner in objects(answer.json)]
+            # The CSV of a sweep has the varied fields without their prefix.
+            candidates = [{key.removeprefix("values."): cell for key, cell in cells(inner).items()}
+                          for inner in objects(answer.json)]
             lines = list(csv.DictReader(io.StringIO(answer.csv)))
             self.assertTrue(lines, question)
             if question.startswith("methods"):  # Its CSV has a line for each step.
