@@ -127,8 +127,8 @@ class EveryAnswer(unittest.TestCase):
 
     def test_each_line_of_a_csv_is_an_object_of_the_json(self) -> None:
         for question, answer in self.answers.items():
-            # The CSV of a sweep has the varied fields without their prefix.
-            candidates = [{key.removeprefix("values."): cell for key, cell in cells(inner).items()}
+            # The CSV of a sweep has the varied fields and a study's answer without their prefixes.
+            candidates = [{re.sub(r"^(values|answer)\.", "", key): cell for key, cell in cells(inner).items()}
                           for inner in objects(answer.json)]
             lines = list(csv.DictReader(io.StringIO(answer.csv)))
             self.assertTrue(lines, question)
