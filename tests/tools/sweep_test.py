@@ -180,4 +180,7 @@ class Sweeps(unittest.TestCase):
 
 
 if __name__ == "__main__":
+    DEBIAN = "/usr/bin/python3"  # python3-pandas is Debian's
+    if not importlib.util.find_spec("pandas") and sys.executable != DEBIAN and os.path.exists(DEBIAN):
+        os.execv(DEBIAN, [DEBIAN, "-B", *sys.argv])
     unittest.main()
