@@ -172,6 +172,14 @@ class Buying(unittest.TestCase):
             run = self.stepcast(line)
             self.assertEqual(" ".join((run.stdout + run.stderr).split()).count("decimal mark"), 1, line)
 
+    def test_a_sheet_that_may_mislead_needs_its_columns_declared(self) -> None:
+        for sheet, mapping in (("gpu,price\nH100,2.5\nH200,0.03\n", "price=price"),
+                               ("gpu,instance,price\nL4,g6.48xlarge,2.1\n", "price=price:")):
+            (self.folder / "q.csv").write_text(sheet)
+            refusal = self.stepcast("check q.csv", 3)
+            self.assertIn(mapping, refusal.stdout + refusal.stderr)
+            self.stepcast("check q.csv --columns gpu=gpu,price=price:gpu-hour")
+
     def test_a_long_answer_keeps_the_caution_about_quotes(self) -> None:
         name = "a vendor with a long name " * 10
         (self.folder / "q.csv").write_text(f"Vendor,GPU,Price,Term\na,MI300X,3,1 year\n{name},MI300X,2,\n")

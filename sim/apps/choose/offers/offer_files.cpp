@@ -83,7 +83,15 @@ std::string shell_quoted(const std::string& mapping) {
   return fmt::format("'{}'", fmt::join(split_at(mapping, "'"), "'\\''"));
 }
 
-constexpr std::size_t kCitedRows = 3;
+constexpr std::size_t kCitedRows = 3, kCitedCaptions = 20;
+
+/// Returns whether `note` reports a price far below the catalog's, with which a row would win.
+bool is_about_low_price(const Note& note) {
+  const auto field = [&](const char* key) {
+    return number_of<double>(field_value(note.fields, key));
+  };
+  return field("price") < field("catalog_price");
+}
 
 /// Returns the refusal of a sheet whose columns or unreadable rows the user must confirm. It has
 /// the first offers as they would be read, and the command that reads them so.
@@ -100,13 +108,17 @@ Error unconfirmed_sheet(const QuoteSheet& sheet, const ColumnProposal& proposal,
     text += fmt::format(" It would be read as {}:", counted(std::ssize(reading.offers), "offer"));
   for (std::size_t i = 0; i < std::min(reading.offers.size(), kCitedRows); ++i)
     text += "\n  " + preview_of(reading.offers[i]);
+  for (const Note& note : reading.notes | std::views::filter(is_about_low_price))
+    text += "\n" + note.text;
   if (!proposal.notable.empty())
     text += fmt::format("\nNot used, but with amounts, dates, terms or availability: \"{}\"",
                         fmt::join(proposal.notable, "\", \""));
   if (!proposal.unused.empty())
     text += fmt::format("\nNot used: \"{}\"", fmt::join(proposal.unused, "\", \""));
-  for (const auto& [line, caption] : sheet.captions | std::views::take(20))
+  for (const auto& [line, caption] : sheet.captions | std::views::take(kCitedCaptions))
     text += fmt::format("\nOutside the table, line {}: {}", line, cut_to_bytes(caption, 200));
+  if (sheet.captions.size() > kCitedCaptions)
+    text += fmt::format("\nOutside the table: {} more", sheet.captions.size() - kCitedCaptions);
   std::string mapping = proposal.mapping;
   for (const auto& [entry, others] : proposal.rivals) {
     mapping.insert((mapping + ",").find(entry + ",") + entry.size(), others);
@@ -172,6 +184,8 @@ std::vector<Offer> offers_of_table(const std::string& path, const Library& libra
     return reading.unreadable.size() > before;
   });
   if (!proposal.is_standard || reading.offers.empty() ||
+      (declared == options.columns.end() &&
+       std::ranges::any_of(reading.notes, is_about_low_price)) ||
       (reading.has_delisted && !mapping.skips_delisted) ||
       (!reading.unreadable.empty() && !mapping.skips_unreadable))
     throw unconfirmed_sheet(sheet, proposal, reading, options);

@@ -350,8 +350,7 @@ class ColumnProposer {
       const double single = single_prices.try_emplace(product(offer), usual).first->second;
       weights += std::log(gpus_of(offer));
       if (offer.price > single * std::sqrt(gpus_of(offer))) votes += std::log(gpus_of(offer));
-      is_too_high |= gpus_of(offer) > 1 && !offer.gpu.is_count_implied &&
-                     offer.price > offer.gpu.list_price &&
+      is_too_high |= gpus_of(offer) > 1 && offer.price > offer.gpu.list_price &&
                      !is_plausible_price(offer.price, offer.gpu.list_price);
     }
     const bool is_for_several = 2 * votes > weights;
@@ -362,15 +361,7 @@ class ColumnProposer {
                                std::ranges::any_of(columns_, [](const ProposedColumn& other) {
                                  return other.field == "unit" && other.share(is_basis_cell) > 0;
                                });
-    // An instance type does not change the meaning of a standard heading.
-    const bool implies_sizes =
-        has("instance") && std::ranges::none_of(offers, [](const QuotedOffer& offer) {
-          return offer.size.instance > 1 && !offer.gpu.is_count_implied;
-        });
-    const bool is_plain =
-        proposal_.is_standard && !is_too_high && (!has_instances || weights == 0 || implies_sizes);
-    if (column.unit.basis == PriceBasis::kUnstated && !has_row_units && is_plain && implies_sizes)
-      column.unit.basis = PriceBasis::kGpu;
+    const bool is_plain = proposal_.is_standard && !is_too_high && (!has_instances || weights == 0);
     if (column.unit.basis == PriceBasis::kUnstated && !has_row_units && !is_plain) {
       proposal_.is_standard = false;
       const bool has_totals = !has_instances && (has("gpus") || has("nodes") || has("gpu_count"));

@@ -59,10 +59,10 @@ class SheetReader {
     if (std::ranges::count(reading_.notes, note) == 0) reading_.notes.push_back(std::move(note));
   }
 
-  void warn(int line, const Note& note) {
-    reading_.notes.push_back(
-        warning_note(note.code, fmt::format("{}:{}: {}", sheet_.table.file, line, note.text),
-                     {{"file", sheet_.table.file}}));
+  void warn(int line, Note note) {
+    note.fields.emplace_back("file", sheet_.table.file);
+    reading_.notes.push_back(warning_note(
+        note.code, fmt::format("{}:{}: {}", sheet_.table.file, line, note.text), note.fields));
   }
 
   /// Warns of the lowest and the highest price, relative to the catalog, if they are implausible.

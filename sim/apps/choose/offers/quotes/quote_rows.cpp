@@ -39,8 +39,9 @@ double gigabytes_in(const std::string& text) {
 std::string gpus_of_instance(const std::string& text) {
   for (const std::string& word : split_at(lower_case(text), kInstanceSeparators))
     for (const std::vector<std::string>& gpu : word_table("instance_gpu"))
-      for (const std::vector<std::string>& size : word_table("instance_size"))
-        if (is_listed(word, gpu[0]) && is_listed(word, size[0])) return size[1] + "x " + gpu[1];
+      if (is_listed(word, gpu[0]))
+        for (const std::vector<std::string>& size : word_table("instance_size"))
+          if (is_listed(word, size[0])) return size[1] + "x " + gpu[1];
   return "";
 }
 
@@ -158,8 +159,6 @@ QuotedGpu GpuFinder::find(const std::string& text, const QuoteRow& row) {
     // As in "L40S / L40", the buyer may get either GPU.
     name.is_other_product |= name.has_unknown_words &&
                              has_word(split_at(lower_case(text), " ,/"), word_list("other_models"));
-    gpu.is_count_implied = name.count == 0 && row.of("gpus_per_node gpu_count").empty() &&
-                           !gpus_of_instance(row.text("instance")).empty();
     complete_gpu_name(name, row, catalog_);
     gpu.count = name.count;
     gpu.is_machine = name.is_machine;

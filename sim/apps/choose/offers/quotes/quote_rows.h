@@ -39,9 +39,8 @@ struct QuotedGpu {
   std::string topology = {};  ///< the name or path of its topology; empty if it is not shipped
   std::string device = {};
   bool has_unknown_words = false;
-  std::int64_t count = 0;         ///< the GPU count in the name, such as 8 for "8x H100"
-  bool is_count_implied = false;  ///< whether only the column `instance` gives the count
-  bool is_machine = false;        ///< whether the name denotes a whole server or instance type
+  std::int64_t count = 0;   ///< the GPU count in the name, such as 8 for "8x H100"
+  bool is_machine = false;  ///< whether the name denotes a whole server or instance type
   std::int64_t node_gpus = 8;
   double list_price = 0;  ///< the catalog's price in USD per GPU hour; 0 if unknown
 };
