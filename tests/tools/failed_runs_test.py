@@ -117,6 +117,20 @@ class StatedCauses(Case):
             answer = self.answer("predict job.json --measured run.log")
             self.assertEqual((answer["verdicts"][0]["causes"][0]["code"], answer["fit"]), (code, fit))
 
+    def test_a_large_unused_cache_shows_fragmentation(self) -> None:
+        message = ("CUDA out of memory. Tried to allocate {} GiB. GPU 0 has a total capacity of 79.1 GiB of which "
+                   "1.2 GiB is free. Of the allocated memory 57.9 GiB is allocated by PyTorch, and 17.6 GiB is "
+                   "reserved by PyTorch but unallocated.\n")
+        for request, code in (2.3, "memory_pressure"), (30, "backward"):
+            self.write("run.log", traceback("backward", error=message.format(request)))
+            self.assertEqual(self.first_cause("run.log"), code)
+
+    def test_a_launcher_reports_a_killed_process(self) -> None:
+        for line in ("E0108 api.py:874] failed (exitcode: -9) local_rank: 0 (pid: 71) of binary: python",
+                     "[ERROR] [launch.py:322:sigkill_handler] ['python', 'train.py'] exits with return code = -9"):
+            self.write("run.log", loop_log(30 * [self.time]) + line + "\n")
+            self.assertEqual(self.first_cause("run.log"), "killed")
+
     def test_an_earlier_traceback_gives_no_phase(self) -> None:
         self.write("run.log", traceback("from_pretrained", error="OSError: busy\n") +
                    loop_log(30 * [self.time]) + traceback("train", "forward"))

@@ -28,9 +28,9 @@ struct MessageRow {
   bool is_frame() const { return kind == "in_step" || kind == "outside_step"; }
   StatedCause cause_at(std::int64_t line, std::string quote) const {
     using enum StatedCause::Kind;
-    const auto of = kind == "slow"      ? kSlowSteps
-                    : kind == "in_step" ? kFailureInStep
-                                        : kFailureOutsideStep;
+    const auto of = kind == "slow"                          ? kSlowSteps
+                    : is_listed(kind, "in_step fragmented") ? kFailureInStep
+                                                            : kFailureOutsideStep;
     return {of, code, needs, std::string(text), fix, std::move(quote), line};
   }
 };
@@ -85,6 +85,7 @@ std::optional<FailedAllocation> failed_allocation_in(std::string_view text, std:
                           .foreign = std::max(*total - *unused - held, 0.0),
                           .tensors = *tensors + std::min(*request, *unused),
                           .available = *unused + (own && *own <= *total ? *own : held + 4e9),
+                          .is_fragmented = cache > std::max(*request, *total / 10),
                           .line = line};
 }
 
@@ -147,6 +148,11 @@ std::optional<StatedCause> KnownMessages::cause_of(const Note& error) const {
   for (const Traceback& traceback : tracebacks_)
     if (traceback.frames.first <= line && line <= traceback.frames.last + kNearbyLines)
       phase = traceback.phase;
+  if (lacks_memory && failed_allocation_ && failed_allocation_->is_fragmented &&
+      (!phase || phase->kind == StatedCause::Kind::kFailureInStep)) {
+    const MessageRow& row = *std::ranges::find(message_rows(), "fragmented", &MessageRow::kind);
+    return row.cause_at(failed_allocation_->line, std::string(row.phrase));
+  }
   if (!phase || (!lacks_memory && phase->kind == StatedCause::Kind::kFailureInStep)) return {};
   phase->text += lacks_memory ? " ran out of memory" : " failed";
   if (!lacks_memory) phase->fix = "Read the error after that frame. No training step has failed.";

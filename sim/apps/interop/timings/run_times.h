@@ -57,6 +57,7 @@ struct StatedCause {
 struct FailedAllocation {
   double capacity = 0, foreign = 0, tensors = 0;  ///< `foreign` is outside the run's allocator.
   double available = 0;                           ///< what other processes have left of `capacity`
+  bool is_fragmented = false;  ///< whether much memory was cached, but in pieces too small to use
   std::int64_t line = 0;
 };
 
