@@ -39,6 +39,8 @@ std::optional<Scenario> with_deferred_sync(const Scenario& scenario) {
   if (!scenario.traits.fsdp2 || plan.zero_stage != 3 || plan.pp > 1 || plan.sharers() == 1 ||
       !accumulates || plan.replicas.defer_grad_sync || scenario.traits.defer_grad_sync == kDefers)
     return {};
+  // Only the user's own loop may call no_sync although its stack does not.
+  if (kDefers && scenario.software.framework != Framework::kAny) return {};
   Scenario other = scenario;
   other.plan.replicas.defer_grad_sync = kDefers;
   return other;

@@ -219,17 +219,16 @@ VariableEffect configure_allocator(const JobVariable& variable) {
     return std::pair(job.traits.expandable_segments, job.topology.device.memory_capacity);
   };
   const auto before = state();
-  // Of the two names of the variable, one limit applies.
-  const bool is_hidden = variable.name != "PYTORCH_CUDA_ALLOC_CONF" &&
-                         job.environment.contains("PYTORCH_CUDA_ALLOC_CONF");
+  // PyTorch reads the newer name only if the older one is unset (CUDAAllocatorConfig.h).
+  if (variable.name != "PYTORCH_CUDA_ALLOC_CONF" &&
+      job.environment.contains("PYTORCH_CUDA_ALLOC_CONF"))
+    return VariableEffect::kUnchanged;
   for (std::string& option : split_at(variable.value, ",")) {
     std::erase(option, ' ');
     if (option.starts_with("expandable_segments:"))
       job.traits.expandable_segments = option.contains(":true");
     const double fraction = number_of<double>(option.substr(option.find(':') + 1)).value_or(1);
-    const bool limits =
-        option.starts_with("per_process_memory_fraction:") && fraction > 0 && fraction < 1;
-    if (!limits || is_hidden) continue;
+    if (!option.starts_with("per_process_memory_fraction:") || fraction <= 0) continue;
     // The limit does not count the CUDA context.
     const auto limit = [&](Bytes& capacity) {
       const auto whole = static_cast<double>(capacity.value());

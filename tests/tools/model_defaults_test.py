@@ -42,6 +42,8 @@ class MemoryLimit(InAFolder):
         self.assertTrue(0.5 < half / whole < 0.55, "The limit does not count the CUDA context.")
         both = f"{job} {limit}0.5 {limit.replace('ALLOC', 'CUDA_ALLOC')}0.5"
         self.assertEqual(self.predicted(both)["memory_capacity_bytes"], half)
+        hidden = f"{job} {limit}0.5 --set environment.PYTORCH_CUDA_ALLOC_CONF=expandable_segments:True"
+        self.assertEqual(self.predicted(hidden)["memory_capacity_bytes"], whole, "PyTorch reads only one variable.")
         self.assertEqual(self.run_line(f"predict {job} {limit}0.05").returncode, 4)
 
 

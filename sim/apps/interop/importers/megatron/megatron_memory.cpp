@@ -27,8 +27,8 @@ void read_moment_dtypes(FlagList& flags, FrameworkRun& run) {
   const int first = dtype_flag_bytes(flags, "--exp-avg-dtype");
   const int second = dtype_flag_bytes(flags, "--exp-avg-sq-dtype");
   if (!flags.has("--use-precision-aware-optimizer")) return;
-  int bytes = flags.has("--bf16") ? std::max(first, second) : 4;
-  if (bytes == 1 && flags.has("--optimizer-cpu-offload")) bytes = 4;
+  int bytes = flags.has("--bf16") || flags.has("--fp16") ? std::max(first, second) : 4;
+  if (bytes == 1 && (flags.has("--optimizer-cpu-offload") || flags.has("--fp16"))) bytes = 4;
   if (bytes == 1 && !run.training.optimizer.starts_with("adam")) bytes = 4;
   if (bytes == 1) run.training.optimizer = "adam_8bit";
   if (bytes == 2) run.training.formats.moments = StateDtype::kBf16;
