@@ -192,15 +192,28 @@ double gemm_loss_share(const Device& device) {
   return ratio > 0 && ratio < 1 && device.generation != "cpu" ? ratio : 1;
 }
 
-/// Replaces a call of cuBLAS or SDPA by the kernel that it selects on `device`. The profile's own
-/// attention stands for cuDNN without a mask, and for the memory-efficient kernel in fp32 and
-/// before Ampere.
+/// Replaces a call of cuBLAS, SDPA or batch norm by the kernel that it selects on `device`. The
+/// profile's own attention stands for cuDNN without a mask, and for the memory-efficient kernel in
+/// fp32 and before Ampere.
 Kernel as_run_on(const Device& device, const StackProfile& stack, Kernel kernel) {
   if (is_operator(kernel.kind)) return kernel;
   const KernelFamily family = info(kernel.kind).family;
-  if (family == KernelFamily::kGemm && stack.eager_gemms && has_unaligned_widths(kernel)) {
+  if (family == KernelFamily::kGemm && stack.is_eager && has_unaligned_widths(kernel)) {
     const std::int64_t other = kernel.dims[kernel.kind == KernelKind::kGemmWgrad ? 0 : 2];
     return operator_kernel(unaligned_gemm_work(kernel, (kernel.dims[1] | other) % 2 == 0 ? 4 : 2));
+  }
+  const bool is_norm_backward = kernel.kind == KernelKind::kBatchNormBackward;
+  if (stack.is_eager && (is_norm_backward || kernel.kind == KernelKind::kBatchNormForward)) {
+    // With channels first, each channel has one thread block, which reads its inputs twice.
+    const std::int64_t accesses =
+        (is_norm_backward ? 5 : 3) * kernel.dims[0] * kernel.dims[1] * kernel.dims[2];
+    return operator_kernel({.report_class = "norm",
+                            .dtype = kernel.dtype,
+                            .bytes = Bytes(accesses * size_of(kernel.dtype)),
+                            .pass = info(kernel.kind).pass,
+                            .cuda_kernel = CudaKernel::kChannelNorm,
+                            .accesses = accesses,
+                            .blocks = kernel.dims[1]});
   }
   if (family != KernelFamily::kAttention) return kernel;
   const std::optional<SdpaCall> call = sdpa_call(kernel);
@@ -319,10 +332,11 @@ Cost CostModel::kernel(const Kernel& kernel) const {
 }
 
 Cost CostModel::estimate(const Kernel& asked) const {
-  const bool is_timed_gemm =
-      !is_operator(asked.kind) && info(asked.kind).family == KernelFamily::kGemm &&
-      has_unaligned_widths(asked) && point_for_stack(asked, device_profile_, stack_);
-  const Kernel kernel = is_timed_gemm ? asked : as_run_on(device_, stack_, asked);
+  Kernel kernel = as_run_on(device_, stack_, asked);
+  // The profile's time of a GEMM already has the effect of its alignment.
+  if (kernel.kind != asked.kind && info(asked.kind).family == KernelFamily::kGemm &&
+      point_for_stack(asked, device_profile_, stack_))
+    kernel = asked;
   if (is_operator(kernel.kind))
     return operator_cost(kernel, device_, device_profile_, stack_, host_.link);
   const MeasuredKernel* point = point_for_stack(kernel, device_profile_, stack_);

@@ -74,7 +74,7 @@ struct StackProfile {
   double gradient_traffic = 0;
   double power_limit_watts = 0;     ///< of each GPU; 0: the device's
   bool captured = false;            ///< kernels are launched as CUDA graphs: the CPU issues none
-  bool eager_gemms = false;         ///< No compiler pads unaligned GEMMs; not in the file.
+  bool is_eager = false;            ///< No compiler pads GEMMs or changes layouts; not in the file.
   bool blocking_launches = false;   ///< CUDA_LAUNCH_BLOCKING; not in the file
   Seconds launch_graph{10e-6};      ///< CPU time to launch a CUDA graph (Traits::layer_graphs)
   Seconds issue_forward{20e-6};     ///< CPU time per kernel issued in forward

@@ -29,7 +29,7 @@ bool has_mask(Query q) {
 }
 
 bool masks_sparse_keys(Query q) {
-  return q.model.has_sparse_attention() && q.cp == 1 && q.traits.flash_attention &&
+  return q.model.has_sparse_attention() && q.traits.flash_attention &&
          q.traits.attn_implementation != AttentionApi::kNative;
 }
 
@@ -44,6 +44,20 @@ constexpr KernelRule kRules[] = {
      },
      "FlashAttention takes heads of at most 256 features", "use SDPA or FlexAttention",
      "Dao-AILab/flash-attention issue 2427"},
+    {kAttention, kCannotStart,
+     [](Query q) {
+       return q.traits.attn_implementation == AttentionApi::kFlash &&
+              (q.layer.chunk > 0 || q.model.has_sparse_attention());
+     },
+     "Transformers has no FlashAttention for chunked or sparse attention", "use SDPA",
+     "Transformers 5.17, modeling_llama4.py and modeling_deepseek_v32.py"},
+    {kAttention, kCannotStart,
+     [](Query q) {
+       return q.traits.attn_implementation != AttentionApi::kNative && q.cp > 1 &&
+              q.model.has_sparse_attention();
+     },
+     "Transformers selects sparse keys by a mask, which context parallelism drops",
+     "use cp 1, or Megatron-LM", "Transformers 5.17, modeling_deepseek_v32.py"},
     {kAttention,
      kCannotStart,
      [](Query q) {

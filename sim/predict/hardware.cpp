@@ -71,8 +71,8 @@ std::vector<CostModel> cost_models(const Scenario& scenario) {
     if (const Traits traits = traits_for(scenario.training, scenario.traits);
         !scenario.recorded && !traits.autograd_accumulation)
       stack.gradient_traffic = traits.fp32_gradients ? 8 : 4;
-    stack.eager_gemms = !scenario.traits.fused_norm && stack.unaligned_gemm_factor > 1 &&
-                        device.generation != "cpu";
+    stack.is_eager = !scenario.traits.fused_norm && stack.unaligned_gemm_factor > 1 &&
+                     device.generation != "cpu";
     if (sdpa_avoids_cudnn(scenario.traits) && stack.attention_implementation == kCudnnAttention)
       stack.attention_implementation = "FA2";
     limit_overlap_costs(stack, scenario.topology, device);

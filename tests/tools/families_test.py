@@ -22,8 +22,8 @@ KNOWN = {
     "llama4-scout": {"time": 0.13, "memory": 0.06}, "qwen3.5-9b": {"time": 0.11}, "qwen3.5-9b-lora": {"time": 0.12},
     "kimi-linear-48b-a3b-lora": {"time": 0.11},
     "deepseek-v4-flash": {"time": 0.14}, "clip-vit-large-14": {"time": 0.16, "memory": 0.08},
-    "whisper-large-v3": {"time": 0.13}, "vgg-16": {"time": 0.32}, "resnet-50": {"time": 0.31},
-    "resnet-50-rectangle": {"time": 0.21}, "resnext-50-32x4d": {"time": 0.41}, "efficientnet-b0": {"time": 0.38},
+    "whisper-large-v3": {"time": 0.13}, "vgg-16": {"time": 0.11}, "resnext-50-32x4d": {"time": 0.18},
+    "efficientnet-b0": {"time": 0.14},
 }
 
 

@@ -95,6 +95,11 @@ class KernelChoice(unittest.TestCase):
         # The math kernel saves at least one fp32 copy of the scores of 32 heads in each layer.
         self.assertGreater(old - new, 2 * 32 * 8192**2 * 4)
 
+    def test_chunked_and_sparse_attention_have_no_flash_kernel(self) -> None:
+        for name in "llama4-scout", "deepseek-v3.2":
+            refused = job({"like": name, "num_layers": 4}, 4096, attn_implementation="flash_attention")
+            self.assertIn("cannot start", self.stepcast("predict", refused, "--ignore-memory", code=4).stderr)
+
     def test_sinks_need_eager_attention_unless_the_configuration_names_a_kernel(self) -> None:
         script = SCRIPT.replace("Qwen/Qwen3.5-9B-Base", "openai/gpt-oss-20b")
         eager, named, fused = (

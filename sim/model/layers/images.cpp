@@ -115,6 +115,18 @@ Flow add_convolution(GraphBuilder& graph, const Flow& input, const Convolution& 
         call(KernelKind::kConvolutionDgrad,
              {graph.held(weight), gradient(output.tensor, y), gradient(input.tensor, x)})};
   }
+  // Eager PyTorch keeps images channels first, so cuDNN converts the operands of each pass for the
+  // tensor cores. Pointwise and depthwise convolutions have kernels for that layout.
+  const Traits& traits = graph.shape().traits;
+  if (traits.pooling_indices && !traits.fused_norm && size_of(graph.shape().dtype) == 2 &&
+      layer.groups < input.features && (layer.height * layer.width > 1 || layer.stride > 1)) {
+    const auto convert = [&](const OperandRef& result) {
+      return graph.streaming(KernelKind::kCopy, x.elements() + y.elements(), 0, {absent(), result});
+    };
+    op.forward.push_back(convert(value(output.tensor, y)));
+    op.wgrad.push_back(convert(graph.gradient_of_weight(weight)));
+    if (!input.is_data()) op.backward.push_back(convert(gradient(input.tensor, x)));
+  }
   graph.add(std::move(op));
   return output;
 }
