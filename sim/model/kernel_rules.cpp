@@ -28,8 +28,9 @@ bool has_mask(Query q) {
   return q.has_documents || q.has_padding || (span > 0 && span <= q.seq_len);
 }
 
+/// Context parallelism drops masks, so it needs a sparse kernel, such as Axolotl's.
 bool masks_sparse_keys(Query q) {
-  return q.model.has_sparse_attention() && q.traits.flash_attention &&
+  return q.model.has_sparse_attention() && q.cp == 1 && q.traits.flash_attention &&
          q.traits.attn_implementation != AttentionApi::kNative;
 }
 
@@ -47,17 +48,10 @@ constexpr KernelRule kRules[] = {
     {kAttention, kCannotStart,
      [](Query q) {
        return q.traits.attn_implementation == AttentionApi::kFlash &&
-              (q.layer.chunk > 0 || q.model.has_sparse_attention());
+              (q.layer.chunk > 0 || (q.model.has_sparse_attention() && q.cp == 1));
      },
      "Transformers has no FlashAttention for chunked or sparse attention", "use SDPA",
      "Transformers 5.17, modeling_llama4.py and modeling_deepseek_v32.py"},
-    {kAttention, kCannotStart,
-     [](Query q) {
-       return q.traits.attn_implementation != AttentionApi::kNative && q.cp > 1 &&
-              q.model.has_sparse_attention();
-     },
-     "Transformers selects sparse keys by a mask, which context parallelism drops",
-     "use cp 1, or Megatron-LM", "Transformers 5.17, modeling_deepseek_v32.py"},
     {kAttention,
      kCannotStart,
      [](Query q) {

@@ -174,6 +174,7 @@ class Buying(unittest.TestCase):
 
     def test_a_sheet_that_may_mislead_needs_its_columns_declared(self) -> None:
         for sheet, mapping in (("gpu,price\nH100,2.5\nH200,0.03\n", "price=price"),
+                               ("gpu,instance,price\nH100,p5.48xlarge,19.5\n", "price=price:instance-hour"),
                                ("gpu,instance,price\nL4,g6.48xlarge,2.1\n", "price=price:")):
             (self.folder / "q.csv").write_text(sheet)
             refusal = self.stepcast("check q.csv", 3)

@@ -85,7 +85,7 @@ std::optional<FailedAllocation> failed_allocation_in(std::string_view text, std:
                           .foreign = std::max(*total - *unused - held, 0.0),
                           .tensors = *tensors + std::min(*request, *unused),
                           .available = *unused + (own && *own <= *total ? *own : held + 4e9),
-                          .is_fragmented = cache > std::max(*request, *total / 10),
+                          .is_fragmented = held - *tensors > std::max(*request, *total / 10),
                           .line = line};
 }
 

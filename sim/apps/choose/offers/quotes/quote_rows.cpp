@@ -176,7 +176,10 @@ QuotedGpu GpuFinder::find(const std::string& text, const QuoteRow& row) {
         std::erase_if(name.variants, [&](const DeviceNaming& variant) {
           return variant.device != loaded(cloud).device.name;
         });
-        if (variant_of(name) != nullptr) gpu.topology = cloud;
+        if (variant_of(name) == nullptr) continue;
+        gpu.topology = cloud;
+        if (gpu.count == 0 && row.of("gpus_per_node gpu_count gpus nodes").empty())
+          gpu.count = loaded(cloud).node.gpus;
       }
     for (const QuoteCell& cell : row.of("instance"))
       if (!cell.text.contains(' ') || read_gpu_name(cell.text, catalog_).has_unknown_words)

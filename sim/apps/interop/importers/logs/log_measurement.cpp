@@ -286,6 +286,10 @@ void add_memory_failure(const TrainingLog& log, const Scenario& scenario, const 
   const auto& failed = result.times.failed_allocation = log.times->failed_allocation;
   const bool lacked_gpu = failed && scenario.further_devices.empty() &&
                           failed->available < kTightFrom * job.memory_bytes;
+  if (scenario.traits.expandable_segments)
+    std::erase_if(causes, [](const StatedCause& cause) {
+      return cause.is_failure() && cause.code == "memory_pressure";
+    });
   if (lacked_gpu)
     causes.insert(
         causes.begin(),
