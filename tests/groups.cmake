@@ -13,7 +13,7 @@ stepcast_test_group(simulator SOURCES simulator
 # These test the simulator through the program.
 stepcast_test_group(predictions SOURCES simulator
                     FOLDERS golden mixes
-                    SCRIPTS added_gpu captured_record deciding_settings devices equivalent_networks families host inputs invariants kernel_choice lora
+                    SCRIPTS added_gpu captured_record deciding_settings devices equivalent_networks families generic_blocks host inputs invariants kernel_choice lora
                             measured_peaks
                             memory_risk model_defaults option_grounds out_of_memory parts_report physics published_networks pytorch_table
                             routing trainer_table vision)
@@ -60,7 +60,7 @@ stepcast_test_group(kernels NARROW tools/cli sim/question sim/apps/judge/runs
                     SOURCES kernels tools/cli/live tools/cli/profile tests/emulation tests/gpu_profiler
                     FOLDERS compare cpu cuda_bench cuda_profiler emulation gpu_profiler launchers live mpi ops profiler ptx ranks
                             reference results training
-                    SCRIPTS absent_libraries compare_profiles gpu_* live_* pytorch_step transformers_loss transformers_oracle)
+                    SCRIPTS absent_libraries compare_profiles gpu_* live_* pytorch_step transformers_describer transformers_loss transformers_oracle)
 # These test the source tree, the manual and the scripts that build and install stepcast.
 stepcast_test_group(project SOURCES *.md tools/package
                     FOLDERS house package

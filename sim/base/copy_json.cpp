@@ -21,7 +21,8 @@ void copy_json(JsonWriter& json, const JsonValue& value) {
   } else if (const auto truth = value.as_boolean()) {
     json.value(*truth);
   } else if (const auto whole = value.as_integer()) {
-    json.value(*whole);
+    // Transformers rejects an integer where its configuration has a float.
+    value.is_float() ? json.float_value(*whole) : json.value(*whole);
   } else if (const auto number = value.as_number()) {
     json.value(*number);
   } else {
@@ -41,6 +42,7 @@ JsonValue parse_json_or_text(const std::string& text) {
 
 std::string json_or_text(const JsonValue& value) {
   if (auto text = value.as_string()) return std::move(*text);
+  if (const auto whole = value.as_integer()) return std::to_string(*whole);
   JsonWriter json(JsonWriter::Layout::kOneLine);
   copy_json(json, value);
   const std::string text = json.text();

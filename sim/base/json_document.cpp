@@ -94,6 +94,7 @@ bool JsonValue::is_array() const { return std::holds_alternative<JsonArray>(node
 bool JsonValue::is_string() const {
   return std::holds_alternative<PooledText>(node_of(node_).value);
 }
+bool JsonValue::is_float() const { return std::holds_alternative<double>(node_of(node_).value); }
 bool JsonValue::is_number() const {
   return std::holds_alternative<std::int64_t>(node_of(node_).value) ||
          std::holds_alternative<double>(node_of(node_).value);

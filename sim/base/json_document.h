@@ -52,6 +52,7 @@ class JsonValue {
   bool is_array() const;
   bool is_string() const;
   bool is_number() const;
+  bool is_float() const;  ///< whether it is a number with a point or an exponent, such as 30.0
   bool is_boolean() const;
   bool is_null() const;
   /// Elements of an array (empty for anything else), each with its own place.

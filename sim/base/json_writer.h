@@ -44,6 +44,8 @@ class JsonWriter {
   void value(const std::string& text) { value(std::string_view(text)); }
   /// Rounded to 12 significant digits (number_text of quantity_text.h).
   void value(double number);
+  /// Writes a whole number as in "30.0", which Python reads as a float.
+  void float_value(std::int64_t whole) { scalar(std::to_string(whole) + ".0"); }
   void value(std::same_as<bool> auto truth) { scalar(truth ? "true" : "false"); }
   void value(std::integral auto number) requires(!std::same_as<decltype(number), bool>) {
     scalar(std::to_string(number));

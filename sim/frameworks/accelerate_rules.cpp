@@ -153,7 +153,7 @@ class AccelerateCheck : public FrameworkCheck {
   bool has_plain_attention() const {
     const auto is_plain = [](const LayerRun& run) {
       return run.mixer == Mixer::kAttention && run.chunk == 0 && run.compress_ratio == 0 &&
-             run.head_dim == 0;
+             run.head_dim == 0 && run.blocks.empty();
     };
     return model_.norm == Norm::kRmsNorm &&
            model_.position_embedding == PositionEmbedding::kRotary &&

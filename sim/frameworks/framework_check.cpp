@@ -236,13 +236,16 @@ void FrameworkCheck::check_pretraining_layers() {
   reject_if(model_.indexer.is_used(), "model.index_n_heads", kNoSuchLayers);
   reject_if(model_.grouped_output.is_used(), "model.o_groups", kNoSuchLayers);
   reject_if(model_.residual_streams > 1, "model.hc_mult", kNoSuchLayers);
+  reject_if(model_.blocks != nullptr, "model.blocks", kNoSuchLayers);
+  reject_if(!model_.norm_weights, "model.norm_weights", kNoSuchLayers);
   reject_if(model_.parallel_block, "model.parallel_block", kNoSuchLayers);
   reject_if(model_.attention_output_bias && !model_.linear_bias, "model.attention_output_bias",
             kNoSuchLayers);
   reject_if(model_.logits_bias, "model.logits_bias", kNoSuchLayers);
   reject_if(model_.moe_branch_norms, "model.moe_branch_norms", kNoSuchLayers);
   for (const LayerRun& run : model_.layer_runs)
-    reject_if(run.head_dim > 0 || run.keys_as_values, "model.layers", kNoSuchLayers);
+    reject_if(run.head_dim > 0 || run.value_head_dim > 0 || run.keys_as_values, "model.layers",
+              kNoSuchLayers);
   reject_if(model_.qk_norm == QkNorm::kAllHeads, "model.qk_norm", kNoSuchLayers);
   reject_if(model_.position_embedding == PositionEmbedding::kAlibi, "model.position_embedding",
             kNoSuchLayers);

@@ -112,6 +112,8 @@ std::string why_layer_is_timing_only(const LayerType& layer, const Plan& plan,
   if (model.grouped_output.is_used() || model.residual_streams > 1)
     return "compressed attention and hyper-connections have no executable kernels; use another "
            "model";
+  if (!layer.kind.blocks.empty() || !model.norm_weights)
+    return "generic blocks and norms without weights have no executable kernels; use another model";
   if (model.indexer.is_used())
     return "sparse attention has no executable kernel; set index_n_heads of the model to 0";
   if (is_recurrent(layer.kind.mixer) && plan.cp > 1)

@@ -25,7 +25,9 @@ bool sdpa_chooses(Query q) {
 
 bool has_mask(Query q) {
   const std::int64_t span = std::max(q.layer.window, q.layer.chunk);
-  return q.has_documents || q.has_padding || (span > 0 && span <= q.seq_len);
+  const auto masks = [&](const std::string& name) { return q.model.block(name)->masks_keys; };
+  return std::ranges::any_of(q.layer.blocks, masks) || q.has_documents || q.has_padding ||
+         (span > 0 && span <= q.seq_len);
 }
 
 /// Context parallelism drops masks, so it needs a sparse kernel, such as Axolotl's.

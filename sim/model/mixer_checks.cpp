@@ -83,8 +83,9 @@ void check_mixers(Fields& fields, const Model& model) {
     fields.reject_as_unsupported("attention_output_gate",
                                  "= true is not modeled for latent attention that is sparse or "
                                  "has no q_lora_rank; remove it");
-  if (model.residual_streams > 1 && model.parallel_block)
-    fields.reject_as_unsupported("hc_mult", "is not modeled with parallel_block; remove it");
+  if (model.residual_streams > 1 && (model.parallel_block || model.parallel_residual))
+    fields.reject_as_unsupported(
+        "hc_mult", "is not modeled with parallel_block or parallel_residual; remove it");
   if (model.grouped_output.is_used()) return check_compressed_attention(fields, model);
   if (model.indexer.is_used() &&
       (model.latent_attention.query_rank == 0 || !model.causal || model.attention_sinks))

@@ -81,6 +81,12 @@ std::vector<PartWork> work_of_kinds(const Model& model, const ModelParts& parts,
 
 }  // namespace
 
+const GenericBlock* Model::block(std::string_view block_name) const {
+  if (!blocks) return nullptr;
+  const auto found = std::ranges::find(*blocks, block_name, &GenericBlock::name);
+  return found == blocks->end() ? nullptr : &*found;
+}
+
 ParameterCount count_parameters(const Model& model) {
   const ModelParts parts = parts_of(model);
   const std::vector<OperatorGraph> graphs = graphs_of(parts, undivided(model, 1));

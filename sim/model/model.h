@@ -10,6 +10,7 @@
 
 #include "sim/base/json_fields.h"
 #include "sim/model/experts.h"
+#include "sim/model/generic_block.h"
 #include "sim/model/mixers.h"
 
 namespace stepcast {
@@ -37,7 +38,7 @@ struct LayerRun {
   std::int64_t count = 1;
   std::int64_t num_heads = 0, num_kv_heads = 0;
   std::int64_t ffn_hidden_size = 0;
-  std::int64_t head_dim = 0;
+  std::int64_t head_dim = 0, value_head_dim = 0;
   bool keys_as_values = false;        ///< The key projection gives the values, too (Gemma 4).
   bool attention = true, mlp = true;  ///< false: the layer is without that half
   std::int64_t window = 0;  ///< a token sees so many, itself the last one; 0: all before it
@@ -49,6 +50,7 @@ struct LayerRun {
   std::int64_t compress_ratio = 0;
   /// false: the layer reuses the keys that an earlier one chose, or sees all compressed keys.
   bool indexer = true;
+  std::vector<std::string> blocks = {};  ///< the names of the generic blocks that run first
 
   /// Returns the layer's mixer, which is none if it would be attention and that is turned off.
   Mixer used_mixer() const {
@@ -125,7 +127,12 @@ struct Model {
   std::int64_t residual_streams = 1;  ///< Hyper-connections mix several (DeepSeek-V4).
   /// The names of the linear modules in Transformers, for the matrices that lack Llama's.
   std::vector<std::string> modules = {};
+  std::int64_t activation_tensors = 0;
+  bool norm_weights = true, stream_weights = true, parallel_residual = false;
+  std::shared_ptr<const std::vector<GenericBlock>> blocks = {};  ///< null if there are none
 
+  /// Returns the generic block of that name, or null.
+  const GenericBlock* block(std::string_view block_name) const;
   bool has_sparse_attention() const { return indexer.is_used() || grouped_output.is_used(); }
   /// Returns whether norms scale by 1 + weight. Among the families with fp32 norms, Gemma (GELU)
   /// and Qwen3-Next (gated attention) do, but OLMo and gpt-oss do not.

@@ -36,6 +36,8 @@ constexpr FieldRow<LayerRun> kLayerRunFields[] = {
         .by_default("the model's"),
     field<&LayerRun::head_dim>("head_dim", "Elements per head; 0 is the model's")
         .range(0, kMaxWidth),
+    field<&LayerRun::value_head_dim>("value_head_dim", "Elements of a value head; 0 is `head_dim`")
+        .range(0, kMaxWidth),
     field<&LayerRun::keys_as_values>("keys_as_values",
                                      "The key projection gives the values, too (Gemma 4)"),
     field<&LayerRun::mixer>("mixer", "The block before the MLP, which mixes tokens")
@@ -60,6 +62,14 @@ constexpr FieldRow<LayerRun> kLayerRunFields[] = {
     field<&LayerRun::indexer>("indexer",
                               "`false`: the layer has no indexer. It reuses the keys that an "
                               "earlier layer chose, or attends to all compressed keys"),
+    custom_field<LayerRun>(
+        "blocks", "The [generic blocks](describer.md#generic-blocks) that run first, by name",
+        R"({"type": "array", "minItems": 1, "items": {"type": "string"}})",
+        [](const JsonValue& list, Problems& problems, LayerRun& run) {
+          run.blocks = read_model_modules(list, problems);
+        },
+        [](const LayerRun& run) { return json_list(run.blocks, true); })
+        .by_default("none"),
 };
 
 /// Warns of the sizes of `run`, which was read from `value`, that none of its blocks has.
@@ -93,7 +103,14 @@ LayerRun read_run(const JsonValue& value, Model& model, Problems& problems) {
     fields.reject(fields.has("num_kv_heads") ? "num_kv_heads" : "num_heads",
                   ": num_kv_heads = " + std::to_string(run.num_kv_heads) +
                       " must divide num_heads = " + std::to_string(run.num_heads));
-  if (run.used_mixer() == Mixer::kNone && !run.mlp)
+  for (const std::string& name : run.blocks)
+    if (model.block(name) == nullptr)
+      fields.reject("blocks",
+                    "has \"" + name + "\", which the model's \"blocks\" lack; add it there");
+  if (run.value_head_dim > 0 && (run.keys_as_values || model.attention_output_gate ||
+                                 model.latent_attention.is_used() || model.has_sparse_attention()))
+    fields.reject("value_head_dim", "applies only to plain attention; remove it");
+  if (run.used_mixer() == Mixer::kNone && !run.mlp && run.blocks.empty())
     fields.reject(
         "mlp", "= false makes the layer empty, since it has no attention either; remove the layer");
   if (run.window > 0 && !model.causal)
@@ -285,7 +302,8 @@ constexpr FieldRow<Model> kModelFields[] = {
     field<&Model::logits_bias>("logits_bias", "The logits have a bias (Phi-2)"),
     custom_field<Model>(
         "modules",
-        "The linear modules in Transformers that differ from Llama's, such as `qkv_proj`",
+        "The linear modules in Transformers that differ from Llama's, such as `qkv_proj`. "
+        "`w_in=gate_up_proj:0` names section 0 of the matrix that has the second name",
         R"({"type": "array", "minItems": 1, "items": {"type": "string"}})",
         [](const JsonValue& list, Problems& problems, Model& model) {
           model.modules = read_model_modules(list, problems);
@@ -324,6 +342,13 @@ constexpr FieldRow<Model> kModelFields[] = {
     field<&Model::parallel_block>("parallel_block",
                                   "Attention and MLP read the result of one norm (Cohere)")
         .in(kAttentionFields),
+    field<&Model::parallel_residual>(
+        "parallel_residual",
+        "Attention and MLP read the same input, each through its own norm (Pythia)")
+        .in(kAttentionFields),
+    field<&Model::activation_tensors>("activation_tensors", "Further tensors of the MLP's inner width that Transformers saves, because it writes the activation in Python: 3 for `gelu_new`")
+        .range(0, 100).in(kAttentionFields),
+    field<&Model::norm_weights>("norm_weights", "Norms have a learned weight").in(kAttentionFields),
     field<&Model::attention_output_bias>(
         "attention_output_bias", "The output projection has a bias even without `linear_bias`")
         .in(kAttentionFields),
@@ -352,6 +377,8 @@ constexpr FieldRow<Model> kModelFields[] = {
     field<&Model::residual_streams>(
         "hc_mult", "Residual streams, which hyper-connections mix around each block (DeepSeek-V4)")
         .range(1, 64),
+    field<&Model::stream_weights>(
+        "hc_weights", "`false` leaves the weights that mix these streams to generic blocks"),
     field<&Model::grouped_output, &GroupedOutput::groups>(
         "o_groups",
         "Compressed attention (DeepSeek-V4): groups of heads in the output projection; 0 is "
@@ -460,6 +487,15 @@ constexpr FieldRow<Model> kModelFields[] = {
                                     "each with one layer; DeepSeek-V3 trains with 1")
         .range(0, 100)
         .in(kMoeFields),
+    custom_field<Model>(
+        "blocks", "[Generic blocks](describer.md#generic-blocks), by the names that `layers` uses",
+        R"({"type": "object", "additionalProperties": {"$ref": "#/$defs/block"}})",
+        [](const JsonValue& value, Problems& problems, Model& model) {
+          model.blocks =
+              std::make_shared<std::vector<GenericBlock>>(read_generic_blocks(value, problems));
+        },
+        [](const Model& model) { return model.blocks ? generic_blocks_json(*model.blocks) : ""; })
+        .by_default("none"),
     custom_field<Model>(
         "layers",
         "Where layers differ: a list of the objects below, which repeats up to `num_layers`",

@@ -29,6 +29,9 @@ OperatorGraph embedding_graph(const Model& model, const LocalShape& shape) {
 TensorId add_layer(GraphBuilder& graph, TensorId stream, const LayerForm& form) {
   const Model& model = graph.model();
   const LayerRun& run = graph.run();
+  for (const std::string& name : run.blocks)
+    stream = add_generic_block(graph, *model.block(name), stream);
+  const TensorId layer_input = stream;
   TensorId shared_input = kNoTensor;  // of both halves of a parallel block
   if (run.used_mixer() != Mixer::kNone) {
     const bool recurrent = is_recurrent(run.mixer);
@@ -60,7 +63,8 @@ TensorId add_layer(GraphBuilder& graph, TensorId stream, const LayerForm& form) 
     const Branch branch = begin_branch(graph, "mlp", stream);
     TensorId input = shared_input;
     if (input == kNoTensor) {
-      input = add_norm(graph, "mlp.norm", branch.input, model.gated_mlp ? 2 : 1);
+      input = add_norm(graph, "mlp.norm", model.parallel_residual ? layer_input : branch.input,
+                       model.gated_mlp ? 2 : 1);
       graph.set_submodule(graph.num_operators() - 1, Submodule::kMlpNorm);
     }
     const std::size_t first = graph.num_operators();

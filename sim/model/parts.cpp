@@ -137,9 +137,10 @@ std::vector<std::int64_t> layer_costs(const Model& model) {
     const std::int64_t ffn = dense ? layer.ffn_hidden_size
                                    : layer.experts.per_token * layer.experts.ffn_hidden_size +
                                          layer.experts.shared_ffn_hidden_size;
-    costs.insert(costs.end(), static_cast<std::size_t>(count),
-                 (run.used_mixer() != Mixer::kNone ? 4 * hidden * hidden : 0) +
-                     (run.mlp ? 3 * hidden * ffn : 0));
+    costs.insert(
+        costs.end(), static_cast<std::size_t>(count),
+        (run.used_mixer() != Mixer::kNone || !run.blocks.empty() ? 4 * hidden * hidden : 0) +
+            (run.mlp ? 3 * hidden * ffn : 0));
   }
   return costs;
 }

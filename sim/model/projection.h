@@ -16,12 +16,11 @@ using ModuleNames = std::shared_ptr<const std::vector<std::string>>;
 struct Projection {
   enum class Kind : std::uint8_t {
     kNone,
-    /// The fused query, key and value projection; WeightShape::joined lists the three widths.
+    kOther,   ///< a matrix that only `names` describes
+    kByHead,  ///< a module that runs as one GEMM for each head
     kQkv,
     kAttentionOutput,
-    kQuery,  ///< kQuery through kKeyValueUp are the projections of latent attention.
-    kQueryDown,
-    kQueryUp,
+    kQueryDown,  ///< This and the next two are projections of latent attention.
     kKeyValueDown,
     kKeyValueUp,
     kGateUp,  ///< the fused gate and up-projection of an MLP; the gate comes first
@@ -30,30 +29,17 @@ struct Projection {
     kRouter,
     kSharedGate,
     kLogits,
-    kGatedQkv,  ///< the fused projection to queries, output gates, keys and values
-    /// DeltaNet's fused projection to q, k, v, the gate z, beta and the decay. WeightShape::joined
-    /// lists their widths.
-    kDeltaNetInput,
-    /// The fused input projection of Kimi Delta Attention (KDA), to q, k, v and beta. It also
-    /// computes the output gate, unless that gate is low-rank.
-    kKdaInput,
-    kMambaInput,
-    kRecurrentOutput,  ///< the output projection of DeltaNet and Mamba-2
-    /// The four kinds from kDecayDown to kOutputGateUp are the down- and up-projections of the
-    /// low-rank gates of Kimi Delta Attention.
-    kDecayDown,
-    kDecayUp,
-    kOutputGateDown,
-    kOutputGateUp,
-    kExpertLatentDown,
-    kExpertLatentUp,
-    kAttentionGate,  ///< the output gate of latent attention
   };
   Kind kind = Kind::kNone;
   bool routed = false;  ///< The operator is a grouped GEMM over the rank's routed experts.
   /// The PyTorch names of the linear modules, such as "qkv" and "proj", in the model component that
   /// contains this operator. If null, the standard names of a language model apply.
   ModuleNames modules = {};
+  /// Lists the linear modules that the matrix holds, as in "q_proj:0-1 k_proj:2 | linear_qkv". The
+  /// numbers are the sections of WeightShape::joined that a module spans; without any it spans all.
+  /// After a "|" come the names of other frameworks and families, and after a second one those that
+  /// count only if a model lists them. If this is empty, the usual modules of `kind` apply.
+  std::string names = {};
 };
 
 }  // namespace stepcast

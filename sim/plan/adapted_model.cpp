@@ -1,11 +1,16 @@
 #include "sim/plan/adapted_model.h"
 
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
 #include <algorithm>
 #include <numeric>
 #include <set>
 #include <string>
 #include <utility>
 
+#include "sim/base/plain_text.h"
+#include "sim/base/words.h"
 #include "sim/model/composition.h"
 #include "sim/model/optimizers.h"
 #include "sim/model/parts.h"
@@ -23,166 +28,112 @@ constexpr std::string_view kEmbeddingModule = "embedding", kHeadModule = "head";
 constexpr std::string_view kRoutedPrefix = "experts.", kSharedPrefix = "shared_experts.";
 constexpr int kAllSections = -1;
 
+/// Mixtral's names of the matrices of routed experts.
+constexpr std::string_view kMixtralNames = "w1 w2 w3";
+
+/// The usual modules of each kind of matrix, in the form of Projection::names.
+constexpr std::pair<ProjectionKind, std::string_view> kUsualModules[] = {
+    {ProjectionKind::kQkv,
+     "q_proj:0 k_proj:1 v_proj:2 | qkv_proj query_key_value c_attn linear_qkv | query:0 key:1 "
+     "value:2 W_pack Wqkv wqkv qkv"},
+    {ProjectionKind::kAttentionOutput,
+     "o_proj | c_proj linear_proj | wo dense projection_layer proj out_proj"},
+    {ProjectionKind::kQueryDown, "q_a_proj | linear_q_down_proj"},
+    {ProjectionKind::kKeyValueDown, "kv_a_proj_with_mqa | linear_kv_down_proj"},
+    {ProjectionKind::kKeyValueUp, "kv_b_proj | linear_kv_up_proj"},
+    {ProjectionKind::kGateUp,
+     "gate_proj:0 up_proj:1 | w1:0 w3:1 gate_up_proj linear_fc1 | dense_h_to_4h input_linear"},
+    {ProjectionKind::kUp,
+     "up_proj | c_fc linear_fc1 | dense_h_to_4h fc1 mlp.0 linear_1 linear in_proj input_proj "
+     "merging_layer embedding_projection"},
+    {ProjectionKind::kDown,
+     "down_proj | w2 c_proj linear_fc2 | dense_4h_to_h output_linear fc2 mlp.2 linear_2"},
+    {ProjectionKind::kRouter, "| router | wg"},
+    {ProjectionKind::kSharedGate, "shared_expert_gate"},
+    {ProjectionKind::kLogits, "| lm_head"}};
+
 struct AdapterTarget {
-  enum class Use : std::uint8_t { kByName, kInAllLinear, kOnRoutedExperts, kWhereListed };
+  enum class Use : std::uint8_t { kInAllLinear, kByName, kWhereListed, kRenamed };
   std::string_view name;
-  ProjectionKind kind{};
-  int section = kAllSections;
-  Use use = Use::kByName;
-  /// The number of consecutive sections of a fused weight matrix that the module spans. For
-  /// example, a fused QKV matrix has the sections Q, K and V.
-  int sections = 1;
+  Use use{};
+  int first = kAllSections, last = kAllSections;  ///< the sections of the matrix that it spans
+
+  bool spans_same(const AdapterTarget& other) const {
+    return first == other.first && last == other.last;
+  }
 };
 
-constexpr AdapterTarget::Use kStandard = AdapterTarget::Use::kInAllLinear,
-                             kMixtral = AdapterTarget::Use::kOnRoutedExperts,
-                             kListedOnly = AdapterTarget::Use::kWhereListed;
-
-constexpr AdapterTarget kAdapterTargets[] = {
-    // The module names of Llama, DeepSeek and Qwen in Transformers.
-    {"q_proj", ProjectionKind::kQkv, 0, kStandard},
-    {"k_proj", ProjectionKind::kQkv, 1, kStandard},
-    {"v_proj", ProjectionKind::kQkv, 2, kStandard},
-    {"q_proj", ProjectionKind::kQuery, kAllSections, kStandard},
-    {"q_a_proj", ProjectionKind::kQueryDown, kAllSections, kStandard},
-    {"q_b_proj", ProjectionKind::kQueryUp, kAllSections, kStandard},
-    {"kv_a_proj_with_mqa", ProjectionKind::kKeyValueDown, kAllSections, kStandard},
-    {"kv_b_proj", ProjectionKind::kKeyValueUp, kAllSections, kStandard},
-    {"o_proj", ProjectionKind::kAttentionOutput, kAllSections, kStandard},
-    {"gate_proj", ProjectionKind::kGateUp, 0, kStandard},
-    {"up_proj", ProjectionKind::kGateUp, 1, kStandard},
-    {"up_proj", ProjectionKind::kUp, kAllSections, kStandard},
-    {"down_proj", ProjectionKind::kDown, kAllSections, kStandard},
-    {"router", ProjectionKind::kRouter},
-    {"shared_expert_gate", ProjectionKind::kSharedGate, kAllSections, kStandard},
-    {"lm_head", ProjectionKind::kLogits},
-    // The module names of Qwen3.5, Kimi Linear and Nemotron-H in Transformers.
-    {"q_proj", ProjectionKind::kGatedQkv, 0, kStandard, 2},
-    {"k_proj", ProjectionKind::kGatedQkv, 2, kStandard},
-    {"v_proj", ProjectionKind::kGatedQkv, 3, kStandard},
-    {"in_proj_qkv", ProjectionKind::kDeltaNetInput, 0, kStandard, 3},
-    {"in_proj_z", ProjectionKind::kDeltaNetInput, 3, kStandard},
-    {"in_proj_b", ProjectionKind::kDeltaNetInput, 4, kStandard},
-    {"in_proj_a", ProjectionKind::kDeltaNetInput, 5, kStandard},
-    {"in_proj", ProjectionKind::kMambaInput, kAllSections, kStandard},
-    {"out_proj", ProjectionKind::kRecurrentOutput, kAllSections, kStandard},
-    {"q_proj", ProjectionKind::kKdaInput, 0, kStandard},
-    {"k_proj", ProjectionKind::kKdaInput, 1, kStandard},
-    {"v_proj", ProjectionKind::kKdaInput, 2, kStandard},
-    {"b_proj", ProjectionKind::kKdaInput, 3, kStandard},
-    {"g_proj", ProjectionKind::kKdaInput, 4, kStandard},
-    {"g_proj", ProjectionKind::kAttentionGate, kAllSections, kStandard},
-    {"f_a_proj", ProjectionKind::kDecayDown, kAllSections, kStandard},
-    {"f_b_proj", ProjectionKind::kDecayUp, kAllSections, kStandard},
-    {"g_a_proj", ProjectionKind::kOutputGateDown, kAllSections, kStandard},
-    {"g_b_proj", ProjectionKind::kOutputGateUp, kAllSections, kStandard},
-    {"fc1_latent_proj", ProjectionKind::kExpertLatentDown, kAllSections, kStandard},
-    {"fc2_latent_proj", ProjectionKind::kExpertLatentUp, kAllSections, kStandard},
-    // The module names of other models in Transformers.
-    {"in_proj_qkvz", ProjectionKind::kDeltaNetInput, 0, AdapterTarget::Use::kByName, 4},
-    {"in_proj_ba", ProjectionKind::kDeltaNetInput, 4, AdapterTarget::Use::kByName, 2},
-    {"w1", ProjectionKind::kGateUp, 0, kMixtral},
-    {"w3", ProjectionKind::kGateUp, 1, kMixtral},
-    {"w2", ProjectionKind::kDown, kAllSections, kMixtral},
-    {"qkv_proj", ProjectionKind::kQkv},
-    {"query_key_value", ProjectionKind::kQkv},
-    {"c_attn", ProjectionKind::kQkv},
-    {"c_proj", ProjectionKind::kAttentionOutput},
-    {"c_proj", ProjectionKind::kDown},
-    {"c_fc", ProjectionKind::kUp},
-    {"gate_up_proj", ProjectionKind::kGateUp},
-    // These names match only where Model::modules or Projection::modules lists them.
-    {"query", ProjectionKind::kQkv, 0, kListedOnly},
-    {"key", ProjectionKind::kQkv, 1, kListedOnly},
-    {"value", ProjectionKind::kQkv, 2, kListedOnly},
-    {"wg", ProjectionKind::kRouter, kAllSections, kListedOnly},
-    {"W_pack", ProjectionKind::kQkv, kAllSections, kListedOnly},
-    {"Wqkv", ProjectionKind::kQkv, kAllSections, kListedOnly},
-    {"wqkv", ProjectionKind::kQkv, kAllSections, kListedOnly},
-    {"wo", ProjectionKind::kAttentionOutput, kAllSections, kListedOnly},
-    {"dense", ProjectionKind::kAttentionOutput, kAllSections, kListedOnly},
-    {"projection_layer", ProjectionKind::kAttentionOutput, kAllSections, kListedOnly},
-    {"dense_h_to_4h", ProjectionKind::kUp, kAllSections, kListedOnly},
-    {"dense_h_to_4h", ProjectionKind::kGateUp, kAllSections, kListedOnly},
-    {"dense_4h_to_h", ProjectionKind::kDown, kAllSections, kListedOnly},
-    {"input_linear", ProjectionKind::kGateUp, kAllSections, kListedOnly},
-    {"output_linear", ProjectionKind::kDown, kAllSections, kListedOnly},
-    {"qkv", ProjectionKind::kQkv, kAllSections, kListedOnly},
-    {"proj", ProjectionKind::kAttentionOutput, kAllSections, kListedOnly},
-    {"out_proj", ProjectionKind::kAttentionOutput, kAllSections, kListedOnly},
-    {"fc1", ProjectionKind::kUp, kAllSections, kListedOnly},
-    {"fc2", ProjectionKind::kDown, kAllSections, kListedOnly},
-    {"mlp.0", ProjectionKind::kUp, kAllSections, kListedOnly},
-    {"mlp.2", ProjectionKind::kDown, kAllSections, kListedOnly},
-    {"linear_1", ProjectionKind::kUp, kAllSections, kListedOnly},
-    {"linear_2", ProjectionKind::kDown, kAllSections, kListedOnly},
-    {"linear", ProjectionKind::kUp, kAllSections, kListedOnly},
-    {"in_proj", ProjectionKind::kUp, kAllSections, kListedOnly},
-    {"input_proj", ProjectionKind::kUp, kAllSections, kListedOnly},
-    {"merging_layer", ProjectionKind::kUp, kAllSections, kListedOnly},
-    {"embedding_projection", ProjectionKind::kUp, kAllSections, kListedOnly},
-    // The module names of Megatron-LM.
-    {"linear_qkv", ProjectionKind::kQkv},
-    {"linear_qkv", ProjectionKind::kGatedQkv},
-    {"in_proj", ProjectionKind::kDeltaNetInput},
-    {"linear_q_proj", ProjectionKind::kQuery},
-    {"linear_q_down_proj", ProjectionKind::kQueryDown},
-    {"linear_q_up_proj", ProjectionKind::kQueryUp},
-    {"linear_kv_down_proj", ProjectionKind::kKeyValueDown},
-    {"linear_kv_up_proj", ProjectionKind::kKeyValueUp},
-    {"linear_proj", ProjectionKind::kAttentionOutput},
-    {"linear_fc1", ProjectionKind::kGateUp},
-    {"linear_fc1", ProjectionKind::kUp},
-    {"linear_fc2", ProjectionKind::kDown},
-};
-
-bool has_module_name(const std::vector<std::string>& names, const AdapterTarget& target) {
-  return std::ranges::count(names, target.name) > 0;
+/// Parses a word of Projection::names, such as "q_proj:0-1".
+AdapterTarget target_of(std::string_view word, AdapterTarget::Use use) {
+  AdapterTarget target{take_until(':', word), use};
+  target.first = number_of<int>(take_until('-', word)).value_or(kAllSections);
+  target.last = number_of<int>(word).value_or(target.first);
+  return target;
 }
 
-/// Returns the modules that Model::modules gives the matrix of `op`. If two names cover the same
-/// weights, the first counts: StarCoder2 has o_proj, so its c_proj is only in the MLP.
-std::vector<const AdapterTarget*> own_modules(const ModuleNaming& naming, const Operator& op) {
+/// Returns the modules of `projection`. An entry "w_in=up_proj:0" of Model::modules adds the module
+/// w_in to the matrix that holds up_proj.
+std::vector<AdapterTarget> targets_of(const Projection& projection, const ModuleNaming& naming) {
+  using enum AdapterTarget::Use;
+  std::string_view groups = projection.names;
+  for (const auto& [kind, names] : kUsualModules)
+    if (groups.empty() && kind == projection.kind) groups = names;
+  std::vector<AdapterTarget> targets;
+  for (const AdapterTarget::Use use : {kInAllLinear, kByName, kWhereListed})
+    for (std::string_view words = take_until('|', groups); !words.empty();)
+      if (const std::string_view word = take_until(' ', words); !word.empty())
+        targets.push_back(target_of(word, use));
+  const std::vector<AdapterTarget> known = targets;
+  for (std::string_view entry : naming.of_model) {
+    const std::string_view name = take_until('=', entry);
+    if (AdapterTarget other = target_of(entry, kRenamed);
+        std::ranges::contains(known, other.name, &AdapterTarget::name)) {
+      other.name = name;
+      targets.push_back(other);
+    }
+  }
+  return targets;
+}
+
+bool has_module_name(const std::vector<std::string>& names, const AdapterTarget& target) {
+  return target.use == AdapterTarget::Use::kRenamed || std::ranges::contains(names, target.name);
+}
+
+/// Returns those of `targets` that Model::modules lists. If two names cover the same weights, the
+/// first counts: StarCoder2 has o_proj, so its c_proj is only in the MLP.
+std::vector<const AdapterTarget*> own_modules(const ModuleNaming& naming,
+                                              const std::vector<AdapterTarget>& targets) {
   std::vector<const AdapterTarget*> own;
-  if (naming.of_model.empty() || op.projection.routed) return own;
-  for (const AdapterTarget& target : kAdapterTargets)
-    if (target.kind == op.projection.kind && has_module_name(naming.of_model, target) &&
-        std::ranges::count(own, target.section, &AdapterTarget::section) == 0)
+  for (const AdapterTarget& target : targets)
+    if (has_module_name(naming.of_model, target) &&
+        !std::ranges::contains(own, target.first, &AdapterTarget::first))
       own.push_back(&target);
   return own;
 }
 
 /// Returns whether the LoRA target `name` selects the module `target` in `op`.
 bool selects_module(std::string_view name, const AdapterTarget& target, const Operator& op,
-                    const ModuleNaming& naming) {
+                    const std::vector<const AdapterTarget*>& own, const ModuleNaming& naming) {
   using enum ModuleNaming::Rule;
-  if (target.kind != op.projection.kind || (name != kAllLinear && name != target.name))
-    return false;
-  if (op.projection.modules) return has_module_name(*op.projection.modules, target);
-  const std::vector<const AdapterTarget*> own = own_modules(naming, op);
+  using enum AdapterTarget::Use;
+  if (name != kAllLinear && name != target.name) return false;
+  if (op.projection.modules) return std::ranges::contains(*op.projection.modules, target.name);
   const bool is_own = std::ranges::count(own, &target) > 0;
   const bool is_like_llama = own.empty() || naming.rule == kAny;
-  if (name == kAllLinear) return is_like_llama ? target.use == kStandard : is_own;
-  if (is_own || (is_like_llama && target.use == kStandard)) return true;
+  if (name == kAllLinear) return is_like_llama ? target.use == kInAllLinear : is_own;
+  if (is_own || (is_like_llama && target.use == kInAllLinear)) return true;
 
   // The name is that of another family or framework, unless the model has it somewhere else.
-  if (target.use == kListedOnly || (target.use == kMixtral && !op.projection.routed)) return false;
+  if (target.use >= kWhereListed ||
+      (is_listed(target.name, kMixtralNames) && !op.projection.routed))
+    return false;
   if (naming.rule == kAny || op.projection.routed) return true;
   if (has_module_name(naming.of_model, target) || has_module_name(naming.of_parts, target))
     return false;
   const auto has_same_weights = [&](const AdapterTarget* other) {
-    return other->section == target.section && other->sections == target.sections;
+    return other->spans_same(target);
   };
   return own.empty() || (naming.rule == kSameWeights && std::ranges::any_of(own, has_same_weights));
-}
-
-LinearModule module_of(const AdapterTarget& target, const WeightShape& matrix) {
-  if (target.section == kAllSections) return {target.name, 0, matrix.rows};
-  if (target.kind == ProjectionKind::kGateUp)
-    return {target.name, target.section * matrix.rows / 2, matrix.rows / 2};
-  const auto first = matrix.joined.begin() + target.section;
-  return {target.name, std::reduce(matrix.joined.begin(), first),
-          std::reduce(first, first + target.sections)};
 }
 
 /// Returns the linear modules of `op` that the LoRA target `name`, such as "q_proj" or
@@ -194,24 +145,37 @@ std::vector<LinearModule> modules_named(std::string_view name, const OperatorGra
   else if (name.starts_with(kSharedPrefix) && op.role >= OperatorRole::kSharedUp)
     name.remove_prefix(kSharedPrefix.size());
   std::vector<LinearModule> modules;
-  for (const AdapterTarget& target : kAdapterTargets)
-    if (selects_module(name, target, op, naming)) {
-      const WeightShape& matrix = graph.weights[op.weights.front()].shape;
-      // In Kimi Delta Attention (KDA), the fused input projection does not always include the
-      // output gate. Skip a target that refers to the missing gate.
-      if (target.kind != ProjectionKind::kKdaInput || target.section < std::ssize(matrix.joined))
-        modules.push_back(module_of(target, matrix));
-    }
+  if (op.projection.kind == ProjectionKind::kNone) return modules;
+  const WeightShape& matrix = graph.weights[op.weights.front()].shape;
+  std::vector<std::int64_t> sections = matrix.joined;
+  if (sections.empty())
+    sections = op.projection.kind == ProjectionKind::kGateUp
+                   ? std::vector{matrix.rows / 2, matrix.rows / 2}
+                   : std::vector{matrix.rows};
+  const std::vector<AdapterTarget> targets = targets_of(op.projection, naming);
+  const auto own =
+      op.projection.routed ? std::vector<const AdapterTarget*>() : own_modules(naming, targets);
+  const auto before = [&](int section) {
+    return std::reduce(sections.begin(), sections.begin() + section);
+  };
+  for (const AdapterTarget& target : targets) {
+    // A matrix may lack its last section, as that of KDA lacks a low-rank output gate.
+    if (!selects_module(name, target, op, own, naming) || target.last >= std::ssize(sections) ||
+        target.last < target.first)
+      continue;
+    if (target.first < 0)
+      modules.push_back({std::string(target.name), 0, matrix.rows});
+    else
+      modules.push_back({std::string(target.name), before(target.first),
+                         before(target.last + 1) - before(target.first)});
+  }
   return modules;
 }
 
 /// Returns whether the target `name` explicitly refers to routed experts, by the "experts." prefix
 /// or by one of Mixtral's expert module names.
 bool names_routed_experts(std::string_view name) {
-  return name.starts_with(kRoutedPrefix) ||
-         std::ranges::any_of(kAdapterTargets, [&](const AdapterTarget& target) {
-           return target.use == kMixtral && target.name == name;
-         });
+  return name.starts_with(kRoutedPrefix) || is_listed(name, kMixtralNames);
 }
 
 /// The operator graphs of the unsharded model, and the order in which they run.
@@ -228,6 +192,16 @@ struct WholeModel {
         return !modules_named(name, graph, op, naming).empty();
       });
     });
+  }
+
+  /// Returns every name of a linear module, in the order of the operators.
+  std::vector<std::string> module_names(const ModuleNaming& naming) const {
+    std::vector<std::string> names;
+    for (const OperatorGraph& graph : kinds)
+      for (const Operator& op : graph.operators)
+        for (const AdapterTarget& target : targets_of(op.projection, naming))
+          if (!std::ranges::contains(names, target.name)) names.emplace_back(target.name);
+    return names;
   }
 
   std::vector<OperatorGraph> kinds;
@@ -318,20 +292,23 @@ class AdapterCheck {
   }
 
   void check_listed_modules(const std::vector<std::string>& names, std::string_view owner) {
+    if (names.empty()) return;
+    std::vector<std::string> known = whole_.module_names({});
+    for (const auto& [kind, usual] : kUsualModules)
+      for (const AdapterTarget& target : targets_of({kind}, {})) known.emplace_back(target.name);
     for (const std::string& name : names)
-      if (std::ranges::count(kAdapterTargets, name, &AdapterTarget::name) == 0)
+      if (!name.contains('=') && !name.starts_with("in_proj_") &&
+          !std::ranges::contains(known, name))
         add("targets", "cannot select \"" + name + "\" in the modules of " + std::string(owner) +
                            ", which is an unknown name; use those of "
                            "tools/manual/models.md#composed-models");
   }
 
   std::string valid_names() const {
-    std::string text = "use \"all_linear\", or a list of";
-    std::set<std::string_view> listed;
-    for (const AdapterTarget& target : kAdapterTargets)
-      if (whole_.has_target(target.name, adapters_.naming) && listed.insert(target.name).second)
-        text += (listed.size() == 1 ? " " : ", ") + std::string(target.name);
-    return text;
+    std::vector<std::string> names = whole_.module_names(adapters_.naming);
+    std::erase_if(
+        names, [&](const std::string& name) { return !whole_.has_target(name, adapters_.naming); });
+    return fmt::format("use \"all_linear\", or a list of {}", fmt::join(names, ", "));
   }
 
   void check_overlaps() {
@@ -340,8 +317,8 @@ class AdapterCheck {
         const std::vector<LinearModule> modules = adapted_modules(adapters_, graph, op);
         for (std::size_t i = 1; i < modules.size(); ++i)
           if (modules[i].first < modules[i - 1].first + modules[i - 1].count)
-            return add("targets", "selects both " + std::string(modules[i - 1].name) + " and " +
-                                      std::string(modules[i].name) +
+            return add("targets", "selects both " + modules[i - 1].name + " and " +
+                                      modules[i].name +
                                       ", which adapt the same weights; remove one of them");
       }
   }
@@ -507,9 +484,8 @@ std::vector<std::string> drop_sliced_targets(const Model& model, Adapters& adapt
     (is_slice ? dropped : kept).push_back(name);
   }
   if (kept.empty() && dropped == Adapters().targets)
-    for (const AdapterTarget& target : kAdapterTargets)
-      if (target.kind == ProjectionKind::kQkv && has_module_name(model.modules, target))
-        kept.emplace_back(target.name);
+    for (const AdapterTarget& target : targets_of({ProjectionKind::kQkv}, adapters.naming))
+      if (has_module_name(model.modules, target)) kept.emplace_back(target.name);
   if (kept.empty())
     adapters.naming.rule = ModuleNaming::Rule::kAny;
   else

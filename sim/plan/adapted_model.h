@@ -17,7 +17,7 @@ namespace stepcast {
 /// The slice of a possibly fused linear operator that corresponds to one PyTorch module, such as
 /// `k_proj` within the QKV projection.
 struct LinearModule {
-  std::string_view name;
+  std::string name;
   std::int64_t first = 0, count = 0;  ///< the range of output features on this rank
 };
 

@@ -72,6 +72,10 @@ constexpr std::pair<std::string_view, std::string_view> kSameSizes[] = {
     {"llama4scout17b16e", "llama4-scout"},
     {"llama4maverick17b128e", "llama4-maverick"},
     {"deepseekr1", "deepseek-v3"},
+    {"qwen3.827b", "qwen3.6-27b"},
+    {"glm5.3", "glm-5.2"},
+    {"minimaxm2.7", "minimax-m2.5"},
+    {"hy3preview", "hy3"},
     {"gpt2", "gpt2-small"},
 };
 

@@ -57,10 +57,11 @@ std::string training_step_json(const Scenario& scenario) {
   reject_if(!model.layer_runs.empty(),
             " has layers of several kinds, which the JSON training step format does not support; "
             "remove \"layers\" from the model");
-  reject_if(model.attention_output_gate || model.has_sparse_attention() ||
-                model.residual_streams > 1 || model.experts.latent_size > 0 ||
-                model.activation == Activation::kSquaredRelu,
-            " has gated or sparse attention, latent experts or a squared ReLU, which the JSON "
+  reject_if(model.attention_output_gate || model.parallel_residual || !model.norm_weights ||
+                model.has_sparse_attention() || model.residual_streams > 1 ||
+                model.experts.latent_size > 0 || model.activation == Activation::kSquaredRelu,
+            " has gated or sparse attention, latent experts, a parallel residual or unusual norms "
+            "or activations, which the JSON "
             "training step format does not support; use another model");
   reject_if(scenario.plan.sites > 1 || scenario.plan.gradient_compression.is_used() ||
                 scenario.plan.servers.are_used() || training.teacher || training.smaller_weights,

@@ -140,6 +140,11 @@ TEST(ReferenceTables, OfModelsAreCurrent) {
                   {"experts", reference_table(describe(model_fields()), {kMoeFields})}});
 }
 
+TEST(ReferenceTables, OfGenericBlocksAreCurrent) {
+  expect_current("describer.md", {{"block", reference_table(describe(generic_block_fields()))},
+                                  {"step", reference_table(describe(block_step_fields()))}});
+}
+
 TEST(ReferenceTables, OfRlAreCurrent) {
   std::map<std::string, std::string> tables = {{"rl", reference_table(describe(rl_fields()))}};
   for (const char* key : {"prompt_lengths", "response_lengths", "generation", "measured"})

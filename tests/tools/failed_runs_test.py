@@ -130,7 +130,8 @@ class StatedCauses(Case):
                      "[ERROR] [launch.py:322:sigkill_handler] ['python', 'train.py'] exits with return code = -9"):
             self.write("run.log", loop_log(30 * [self.time]) + line + "\n")
             self.assertEqual(self.first_cause("run.log"), "killed")
-            self.write("run.log", loop_log(30 * [self.time]) + f"Watchdog caught collective operation timeout\n{line}\n")
+            timeout = "Watchdog caught collective operation timeout\n"
+            self.write("run.log", loop_log(30 * [self.time]) + timeout + line + "\n")
             self.assertEqual(self.first_cause("run.log"), "collective_timeout")
 
     def test_an_earlier_traceback_gives_no_phase(self) -> None:

@@ -79,12 +79,12 @@ def publishers() -> str:
 
 
 def model_types():
-    """Returns the text models that the Hugging Face reader names when it rejects a config."""
-    with tempfile.TemporaryDirectory() as folder:
-        config = pathlib.Path(folder, "config.json")
-        config.write_text('{"model_type": "unknown"}')
-        message = subprocess.run([STEPCAST, "check", config], capture_output=True, text=True).stderr
-    return ", ".join(sorted(re.findall(r"; known: ([^.]+)", message)[0].split())) + "\n"
+    """Returns the text models that the Hugging Face reader has in its tables."""
+    folder = MANUAL.parents[1] / "sim" / "model" / "huggingface"
+    families = (folder / "families.cpp").read_text().split("kFamilies[] =")[1].split("};")[0]
+    rows = re.findall(r'^    \{"([^"]+)"', families, re.M) + re.findall(
+        r'\{"(\w+)", &HybridReader', (folder / "hybrids.cpp").read_text())
+    return ", ".join(sorted(" ".join(rows).split())) + "\n"
 
 
 def with_examples_run(page):

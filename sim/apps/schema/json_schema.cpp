@@ -329,6 +329,8 @@ constexpr SchemaKind kSchemaKinds[] = {
     {"traits", table_schema<trait_fields>, false},
     {"costs", table_schema<cost_fields>, false},
     {"layer", table_schema<layer_run_fields>, false},
+    {"block", table_schema<generic_block_fields>, false},
+    {"block_step", table_schema<block_step_fields>, false},
 };
 
 /// Adds the schema of `kind` to `definitions`, along with all schemas that it references.

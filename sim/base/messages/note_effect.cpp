@@ -80,6 +80,18 @@ void require_no_blocked_winner(const Note& note) {
                                      .fields = note.fields}});
 }
 
+namespace {
+
+/// A note about a part of the job states that part's shares of time and memory.
+Widening widening_of_note(const Note& note) {
+  Widening widening = effect_of(note).widening;
+  widening.time *= number_of<double>(field_value(note.fields, "time_share")).value_or(1);
+  widening.memory *= number_of<double>(field_value(note.fields, "memory_share")).value_or(1);
+  return widening;
+}
+
+}  // namespace
+
 Widening widening_of(std::span<const Note> notes) {
   const auto add = [](double& sum, double more) { sum = std::sqrt(sum * sum + more * more); };
   Widening sum;
@@ -87,12 +99,12 @@ Widening widening_of(std::span<const Note> notes) {
   for (const Note& note : notes)
     if (codes.insert(note.code).second)
       for (const auto part : {&Widening::time, &Widening::memory, &Widening::measurement})
-        add(sum.*part, effect_of(note).widening.*part);
+        add(sum.*part, widening_of_note(note).*part);
   return sum;
 }
 
 std::string text_with_widening(const Note& note) {
-  const Widening& widening = effect_of(note).widening;
+  const Widening widening = widening_of_note(note);
   const double time = std::max(widening.time, widening.measurement);
   if (time == 0 && widening.memory == 0) return note.text;
   return fmt::format("{} (adds an uncertainty of {:.0f} %{})", note.text,

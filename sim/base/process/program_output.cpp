@@ -9,6 +9,7 @@
 #include <array>
 #include <cerrno>
 #include <cstdio>
+#include <cstdlib>
 #include <memory>
 
 namespace stepcast {
@@ -38,6 +39,17 @@ int exit_code_of(std::vector<std::string>& words, std::FILE* input, std::FILE* o
 }
 
 }  // namespace
+
+std::string user_python() {
+  const char* const chosen = std::getenv("STEPCAST_PYTHON");
+  return chosen != nullptr && *chosen != '\0' ? chosen : "python3";
+}
+
+std::filesystem::path user_cache() {
+  const char *const cache = std::getenv("XDG_CACHE_HOME"), *const home = std::getenv("HOME");
+  if (cache != nullptr && *cache != 0) return std::filesystem::absolute(cache) / "stepcast";
+  return home != nullptr && *home != 0 ? std::filesystem::absolute(home) / ".cache/stepcast" : "";
+}
 
 ProgramOutput run_program(std::vector<std::string> words, std::string_view input) {
   // Files take the place of pipes, so that neither side can block on a full buffer.

@@ -47,6 +47,11 @@ KernelCall pass_over(std::int64_t elements, Dtype dtype, const OperandRef& scrat
           .operands = {absent(), scratch}};
 }
 
+/// Returns the input of the linear operator `op`, which is a constant if it gets no gradient.
+TensorId input_of_linear(const Operator& op) {
+  return (op.inputs.empty() ? op.constants : op.inputs).front();
+}
+
 /// The number of elements in a linear module's input and output for one microbatch.
 struct ModuleActivations {
   std::int64_t inputs = 0, outputs = 0;
@@ -145,7 +150,7 @@ void quantize_base(const Step& step, OperatorGraph& graph, Operator& op) {
   const KernelKind kind = format == BaseWeights::kGptqInt4 ? KernelKind::kDequantizeGptq
                                                            : KernelKind::kDequantizeWeights;
   const OperandRef scratch = value(buffer, all);
-  const std::int64_t inputs = graph.tensors[op.inputs.front()].elements;
+  const std::int64_t inputs = graph.tensors[input_of_linear(op)].elements;
   // A bitsandbytes module returns the dtype of its input, so an fp32 residual stream needs casts.
   // The exception is the attention output projection, whose input is already in 16 bits.
   const bool casts = step.shape.fp32_residual && format != BaseWeights::kGptqInt4 &&
@@ -174,7 +179,7 @@ void quantize_base(const Step& step, OperatorGraph& graph, Operator& op) {
     op.waits_for_counts = true;
   }
   put_before_gemms(op, true, forward);
-  put_before_gemms(op, false, backward);
+  if (!op.inputs.empty()) put_before_gemms(op, false, backward);
 }
 
 /// Builds the operators of one LoRA adapter.
@@ -187,13 +192,13 @@ class AdapterBuilder {
         base_(base),
         module_(module),
         matrix_(graph.weights[base.weights.front()]),
-        name_(base.name + "." + std::string(module.name)),
+        name_(base.name + "." + module.name),
         dtype_(step.shape.storage()),
         rank_(step.adapters->rank),
         low_rank_(tensor(".lora_A", rows_of_low_rank() * batch() * rank_, dtype_)) {}
 
   Operator make_a() {
-    Operator op = begin(".lora_A", base_.inputs.front(), low_rank_);
+    Operator op = begin(".lora_A", input_of_linear(base_), low_rank_);
     const std::int64_t rows = input_rows(), in = matrix_.shape.columns;
     const Layout all = stack(rows, in), low = stack(rows, rank_);
     WeightShape shape{.rows = rank_, .columns = in};
@@ -220,6 +225,10 @@ class AdapterBuilder {
     if (!adds_directly) add_input_gradient_kernels(op, dx.id);
     op.wgrad = {gemm(KernelKind::kGemmWgrad, {in, rank_, rows},
                      {value(x, all), gradient(h, low), weight_gradient(a, matrix), {}})};
+    if (base_.inputs.empty()) {
+      op.constants = std::exchange(op.inputs, {});
+      op.backward.clear();
+    }
     return op;
   }
 
@@ -288,9 +297,15 @@ class AdapterBuilder {
   std::int64_t split_ranks() const {
     return base_.projection.routed ? step_.experts.tensor_ranks : step_.plan.tp;
   }
-  std::int64_t input_size() const { return graph_.tensors[base_.inputs.front()].elements; }
+  /// An adapter of a module that runs by head is timed on the module's own input and output.
+  bool is_by_head() const { return base_.projection.kind == Projection::Kind::kByHead; }
+  std::int64_t input_size() const {
+    const std::int64_t all = graph_.tensors[input_of_linear(base_)].elements;
+    return is_by_head() ? std::min(all, step_.shape.local_tokens() * matrix_.shape.columns) : all;
+  }
   std::int64_t input_rows() const { return input_size() / (batch() * matrix_.shape.columns); }
   std::int64_t output_rows() const {
+    if (is_by_head()) return step_.shape.tokens();
     return graph_.tensors[base_.outputs.front()].elements / (batch() * matrix_.shape.rows);
   }
   /// Returns the number of rows (tokens) of LoRA's low-rank activation on this rank. With sequence

@@ -198,18 +198,4 @@ std::string_view modules_of_family(std::string_view model_type) {
   return "";
 }
 
-std::string family_at_start_of(std::string_view model_type) {
-  std::string longest;
-  for (const std::string& known : split_at(known_model_types(), " "))
-    if (model_type.starts_with(known) && known.size() > longest.size()) longest = known;
-  return longest;
-}
-
-std::string known_model_types() {
-  std::string known;
-  for (const Family& family : kFamilies)
-    known += (known.empty() ? "" : " ") + std::string(family.model_types);
-  return known;
-}
-
 }  // namespace stepcast

@@ -1,6 +1,5 @@
-// The table of Hugging Face model families that consist of attention and MLP or MoE layers. To
-// support another family, add a row to families.cpp. Then add one of its config.json files, with
-// the parameter count that Transformers reports, to tests/model/huggingface_counts.json.
+// The table of Hugging Face model families that consist of attention and MLP or MoE layers. It
+// serves users without Python, and takes no further family: the describer reads all others.
 #pragma once
 
 #include <cstdint>
@@ -55,11 +54,5 @@ const Family* family_named(std::string_view model_type);
 
 /// Returns Model::modules for `model_type`, separated by spaces.
 std::string_view modules_of_family(std::string_view model_type);
-
-/// Returns the longest known model_type with which `model_type` begins, or an empty string.
-std::string family_at_start_of(std::string_view model_type);
-
-/// Returns every known model_type, separated by spaces.
-std::string known_model_types();
 
 }  // namespace stepcast

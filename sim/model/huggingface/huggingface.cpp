@@ -1,11 +1,14 @@
 #include "sim/model/huggingface/huggingface.h"
 
 #include <algorithm>
+#include <cmath>
 #include <filesystem>
 #include <string>
 
+#include "sim/base/copy_json.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/words.h"
+#include "sim/model/huggingface/describer.h"
 #include "sim/model/huggingface/hybrids.h"
 #include "sim/model/huggingface/layers.h"
 #include "sim/model/huggingface/quantization.h"
@@ -82,6 +85,7 @@ void read_activation(HuggingFaceConfig& config, const Family& family, Model& mod
     config.reject_as_unsupported(
         "activation",
         "= \"" + name + "\" is not modeled; known: silu in a gated MLP, gelu, relu, relu2");
+  if (name == "gelu_new") model.activation_tensors = 3;
   if (name == "xielu")
     model.warnings.push_back(
         {.path = config.key("activation"),
@@ -137,10 +141,7 @@ void read_bert(HuggingFaceConfig& config, Model& model) {
   model.pooler = model.nsp_head = has_class_ending_in(config, "ForPreTraining");
   model.mlm_head = model.pooler || has_class_ending_in(config, "ForMaskedLM");
   if (has_class_ending_in(config, "LMHeadModel"))
-    model.warnings.push_back({.path = "architectures",
-                              .message = "names a decoder, which is simulated without the dense "
-                                         "layer, the norm and the bias of its head",
-                              .code = "small_weights_omitted"});
+    config.reject_as_unsupported("architectures", "names a decoder, whose head is not modeled");
 }
 
 bool drops_hidden_units(HuggingFaceConfig& config, const std::string& type) {
@@ -168,8 +169,7 @@ void read_family(HuggingFaceConfig& config, const Family& family, const std::str
   if (has_hidden_dropout(model)) model.allows_dropout = drops_hidden_units(config, type);
   // Ignore this key, because Llama 4's QK norms have no weights.
   if (type == "llama4_text") config.mark_read("use_qk_norm");
-  // Ignore this key, because a GPT-NeoX layer has two norms with either setting.
-  if (type == "gpt_neox") config.mark_read("use_parallel_residual");
+  if (type == "gpt_neox") model.parallel_residual = config.flag("use_parallel_residual", true);
   if (type == "ernie4_5_moe" && model.linear_bias) {
     // The routed experts have no biases, and Model::linear_bias applies to all MLPs or to none.
     model.linear_bias = false;
@@ -184,68 +184,58 @@ void read_family(HuggingFaceConfig& config, const Family& family, const std::str
   read_huggingface_layers(config, family, type, model);
 }
 
-/// Returns the known model family that best matches the unknown model_type `type`. Prefers a family
-/// whose name is a prefix of `type`, provided that the family and the config agree on whether they
-/// use MoE and latent attention. Otherwise guesses the family from the config's keys.
-std::string nearest_relative(Fields& fields, const std::string& type) {
-  HuggingFaceConfig config(fields, "");
-  const bool latent = config.value("kv_lora_rank").has_value();
-  const bool experts = config.value("experts").has_value();
-  const bool window = config.value("sliding_window").has_value();
-  std::string namesake = family_at_start_of(type);
-  if (const Family* const family = family_named(namesake);
-      family != nullptr && family->has(Family::kLatentAttention) == latent &&
-      family->has(Family::kExperts) == experts)
-    return namesake;
-  if (latent) return "deepseek_v3";
-  // Qwen3 is recognized by having attention_bias in addition to Qwen2's keys.
-  if (!experts && (config.value("use_qk_norm") ||
-                   (config.value("max_window_layers") && config.value("attention_bias"))))
-    return "qwen3";
-  if (!experts) return config.value("max_window_layers") ? "qwen2" : window ? "mistral" : "llama";
-  if (config.value("shared_expert_intermediate_size")) return "qwen2_moe";
-  if (config.value("shared_experts")) return "glm4_moe";
-  return config.value("expert_ffn") ? "qwen3_moe" : "mixtral";
+/// Reads the text model of a known family. Returns false if the describer must read it instead.
+bool read_known_model(const JsonValue& whole, Fields& fields, const std::string& type,
+                      const Problems& problems, Model& model) {
+  const Family* const family = family_named(type);
+  if (family == nullptr) return read_huggingface_hybrid(fields, type, model);
+  // A nested text config may omit any size, so add Llama's sizes as a fallback. A top-level
+  // config must give the layer count and hidden size ("layers= hidden=" disables their defaults),
+  // and every required size for which its family has no default.
+  const std::string defaults(family->defaults);
+  HuggingFaceConfig config(fields, fields.value().path() != whole.path()
+                                       ? defaults + std::string(kLlamaSizes)
+                                       : "layers= hidden= " + defaults);
+  read_family(config, *family, type, model);
+  // The code that auto_map names may differ from that of Transformers.
+  if (std::ranges::any_of(problems.all(), &Problem::unsupported) && !whole.member("auto_map"))
+    return false;
+  // Older multimodal configs have their encoders' keys in the same object as the text model's, so
+  // do not warn about those keys.
+  config.name_unread_keys(std::string(kSettingsOfRows) + " " + std::string(kTowerKeys), model);
+  return true;
 }
 
-void read_as_relative(Fields& fields, const std::string& type, Problems& problems, Model& model) {
-  const std::string relative = nearest_relative(fields, type);
-  // The config has an unknown model_type, so it is read as the most similar known family. Use that
-  // family's defaults for boolean options, but not its default sizes.
-  const Family& family = *family_named(relative);
-  std::string switches;
-  for (const char* const word : {"use_qk_norm=0 ", "use_sliding_window=0 "})
-    if ((std::string(family.defaults) + " ").find(word) != std::string::npos) switches += word;
-  Problems found;
-  Fields trial(fields.value(), found);
-  HuggingFaceConfig config(trial, switches);
-  read_family(config, family, relative, model);
-  const bool is_decoder =
-      !config.flag("is_encoder_decoder") && !config.flag("add_cross_attention") &&
-      (config.list("architectures").empty() || has_class_ending_in(config, "ForCausalLM"));
-  std::string unknown;
-  for (const std::string& key : config.unknown_keys())
-    unknown += (unknown.empty() ? "" : ", ") + key;
-
-  if (unknown.empty() && is_decoder && config.value("hidden") && config.value("ffn")) {
-    for (const Problem& problem : found.all()) problems.add(problem);
-    config.name_unread_keys("", model);
-    model.warnings.push_back(
-        {.path = "model_type",
-         .message = "= \"" + type + "\" is an unknown family, and is read as \"" + relative +
-                    "\", whose keys it has; norms and biases that only its code defines may "
-                    "differ, so compare the parameter count with the checkpoint's",
-         .code = "unknown_model_family",
-         .fields = {{"model_type", type}, {"read_as", relative}}});
-    return;
+/// Returns the model that the describer finds for `whole`. `found` are the problems of this reader.
+Model read_described_model(const JsonValue& whole, Fields& fields, const Problems& found,
+                           Problems& problems) {
+  const JsonValue answer = describe_config(whole);
+  std::string error = answer.member("error").transform(json_or_text).value_or("");
+  if (const auto file = answer.member("model")) {
+    Problems of_file;
+    Model model = read_model(*file, of_file);
+    const auto traced = [&](const char* key) {
+      return answer.member(key)->as_number().value_or(0);
+    };
+    if (!of_file.empty())
+      error = "its layers do not combine in stepcast: " + of_file.all().front().path + " " +
+              of_file.all().front().message;
+    else if (std::abs(static_cast<double>(count_parameters(model).total) / traced("parameters") -
+                      1) > 0.001 ||
+             std::abs(forward_flops_per_sequence(model, std::llround(traced("tokens"))).value() /
+                          traced("flops") -
+                      1) > 0.03)
+      error = "stepcast's blocks do not have the parameters and FLOPs of its trace";
+    HuggingFaceConfig(fields, "").name_unread_keys("*", model);
+    if (error.empty()) return model;
   }
-  const std::string known = known_model_types() + hybrid_model_types();
-  const std::string reason = unknown.empty() ? "; known: " + known
-                                             : ", and cannot be read as \"" + relative +
-                                                   "\" because these keys are unknown: " + unknown;
-  fields.reject_as_unsupported("model_type",
-                               "= \"" + type + "\" is not a supported model family" + reason +
-                                   ". Write its sizes as tools/manual/models.md describes");
+  for (const Problem& problem : found.all()) problems.add(problem);
+  const JsonValue type = whole.member("model_type").value_or(whole);
+  Problem problem = type.problem("= " + type.excerpt() +
+                                 " needs the describer (tools/manual/describer.md), but " + error);
+  problem.unsupported = true;
+  problems.add(problem);
+  return {};
 }
 
 /// Returns the model_type of the text model. If a multimodal config gives no separate type for its
@@ -313,21 +303,15 @@ JsonValue text_part(const JsonValue& value) {
 Model read_huggingface_model(const JsonValue& whole, Fields& fields, Problems& problems) {
   Model model;
   const bool is_nested = fields.value().path() != whole.path();
-  const std::string type = type_of_text(whole, fields);
-  if (const Family* const family = family_named(type)) {
-    // A nested text config may omit any size, so add Llama's sizes as a fallback. A top-level
-    // config must give the layer count and hidden size ("layers= hidden=" disables their defaults),
-    // and every required size for which its family has no default.
-    const std::string defaults(family->defaults);
-    HuggingFaceConfig config(
-        fields, is_nested ? defaults + std::string(kLlamaSizes) : "layers= hidden= " + defaults);
-    read_family(config, *family, type, model);
-    // Older multimodal configs have their encoders' keys in the same object as the text model's, so
-    // do not warn about those keys.
-    config.name_unread_keys(std::string(kSettingsOfRows) + " " + std::string(kTowerKeys), model);
-  } else if (!read_huggingface_hybrid(fields, type, model)) {
-    read_as_relative(fields, type, problems, model);
-  }
+  Problems found;
+  Fields own(fields.value(), found);
+  const std::string type = type_of_text(whole, own);
+  const bool is_known = (type.empty() && !whole.member("model_type")) ||
+                        read_known_model(whole, own, type, found, model);
+  if (is_known)
+    for (const Problem& problem : found.all()) problems.add(problem);
+  else
+    model = read_described_model(whole, fields, found, problems);
   if (HuggingFaceConfig(fields, "").value("mtp_num_layers"))
     model.more_predictions = fields.integer("mtp_num_layers", {.min = 0, .max = 100});
   // A truncated model may end before its first MoE layer.
@@ -342,14 +326,15 @@ Model read_huggingface_model(const JsonValue& whole, Fields& fields, Problems& p
                     "vocabulary, which take more time and memory",
          .code = "model_key_not_modeled"});
   // Llama 4 contains a complete causal language model, which follows only its own flag.
-  if (is_nested && top.value("tie_word_embeddings") && top.text("model_type") != "llama4")
+  if (is_known && is_nested && top.value("tie_word_embeddings") &&
+      top.text("model_type") != "llama4")
     model.tied_embeddings = outer.boolean("tie_word_embeddings") ||
                             (model.tied_embeddings && fields.has("tie_word_embeddings") &&
                              !is_listed(top.text("model_type"), kTiedByTopLevel));
   model.name = name_of_checkpoint(whole);
   if (model.name.empty()) model.name = name_from_config_file(whole);
   if (model.name.empty()) model.name = type;
-  model.modules = split_at(modules_of_family(type), " ");
+  if (is_known) model.modules = split_at(modules_of_family(type), " ");
   if (is_nested) name_further_models(outer, fields.value().path(), model);
   if (is_nested) name_misplaced_sizes(whole, fields.value(), model);
   read_huggingface_towers(outer, problems, model);

@@ -21,9 +21,7 @@ JsonValue text_part(const JsonValue& value);
 /// Returns the model that the config.json `whole` describes. `fields` must read text_part(whole).
 /// Keys that do not affect a training step are ignored.
 ///
-/// A config with an unknown model_type is read as the most similar known family if all its keys are
-/// recognized. Otherwise it is reported as unsupported. Model::warnings lists all assumptions and
-/// omissions.
+/// The describer reads what this reader does not know. Model::warnings lists all omissions.
 Model read_huggingface_model(const JsonValue& whole, Fields& fields, Problems& problems);
 
 }  // namespace stepcast

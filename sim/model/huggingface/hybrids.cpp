@@ -388,12 +388,6 @@ constexpr HybridFamily kHybridFamilies[] = {
 
 }  // namespace
 
-std::string hybrid_model_types() {
-  std::string types;
-  for (const HybridFamily& family : kHybridFamilies) types += " " + std::string(family.model_type);
-  return types;
-}
-
 bool read_huggingface_hybrid(Fields& fields, std::string_view type, Model& model) {
   const auto family = std::ranges::find(kHybridFamilies, type, &HybridFamily::model_type);
   if (family == std::end(kHybridFamilies)) return false;

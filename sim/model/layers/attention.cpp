@@ -9,24 +9,6 @@
 namespace stepcast {
 namespace {
 
-/// All three in one tensor.
-AttentionCore packed_core(GraphBuilder& graph, TensorId qkv, const Heads& heads) {
-  return {.queries = {qkv, heads.q()},
-          .keys = {qkv, heads.k()},
-          .values = {qkv, heads.v()},
-          .batch = heads.batch,
-          .heads = heads.query,
-          .kv_heads = heads.key,
-          .query_tokens = heads.tokens,
-          .key_tokens = heads.tokens,
-          .dim = heads.dim,
-          .value_dim = heads.value_dim,
-          .window = heads.window,
-          .document = heads.document(heads.tokens),
-          .causal = graph.model().causal,
-          .sinks = add_sinks(graph, heads)};
-}
-
 /// With fewer KV heads than ranks, Megatron-Core shards the projection evenly, all-gathers it and
 /// takes its own heads.
 bool gathers_heads(const GraphBuilder& graph) {
@@ -48,20 +30,22 @@ TensorId add_projection(GraphBuilder& graph, TensorId input, const Heads& heads)
       gathers_heads(graph) ? (graph.model().num_kv_heads * heads.dim + tp - 1) / tp : keys;
   const bool has_values = !graph.run().keys_as_values;
   std::vector sections = {queries, own_keys};
-  if (has_values) sections.push_back(own_keys);
+  if (has_values) sections.push_back(own_keys * heads.value_dim / heads.dim);
   if (gate > 0) sections.insert(sections.begin() + 1, gate);
-  const Projection::Kind kind = gate > 0 ? Projection::Kind::kGatedQkv : Projection::Kind::kQkv;
-  const TensorId projected =
-      graph.linear({.name = has_values ? "attention.qkv" : "attention.qk",
-                    .split = SplitAxis::kRows,
-                    .input = input,
-                    .rows = tokens,
-                    .inputs = graph.model().hidden_size,
-                    .outputs = std::reduce(sections.begin(), sections.end()),
-                    .bias = graph.model().qkv_bias,
-                    .sections = sections,
-                    .submodule = Submodule::kQkvProjection,
-                    .projection = has_values ? kind : Projection::Kind::kNone});
+  const char* const names = gate > 0     ? "q_proj:0-1 k_proj:2 v_proj:3 | linear_qkv"
+                            : has_values ? ""
+                                         : "q_proj:0 k_proj:1 | linear_qkv";
+  const TensorId projected = graph.linear({.name = has_values ? "attention.qkv" : "attention.qk",
+                                           .split = SplitAxis::kRows,
+                                           .input = input,
+                                           .rows = tokens,
+                                           .inputs = graph.model().hidden_size,
+                                           .outputs = std::reduce(sections.begin(), sections.end()),
+                                           .bias = graph.model().qkv_bias,
+                                           .sections = sections,
+                                           .submodule = Submodule::kQkvProjection,
+                                           .projection = Projection::Kind::kQkv,
+                                           .names = names});
   const std::int64_t width = heads.projection();
   if (gathers_heads(graph))
     return add_gathered_shards(graph, "attention.gather", projected, tokens * (width + gate), true);
@@ -103,7 +87,7 @@ TensorId add_latent_gate(GraphBuilder& graph, TensorId input, const Heads& heads
                        .inputs = graph.model().hidden_size,
                        .outputs = heads.results_width(),
                        .submodule = Submodule::kQkvProjection,
-                       .projection = Projection::Kind::kAttentionGate});
+                       .names = "g_proj"});
 }
 
 TensorId add_output_projection(GraphBuilder& graph, TensorId context, const Heads& heads) {
@@ -120,6 +104,23 @@ TensorId add_output_projection(GraphBuilder& graph, TensorId context, const Head
 }
 
 }  // namespace
+
+AttentionCore packed_core(GraphBuilder& graph, TensorId qkv, const Heads& heads) {
+  return {.queries = {qkv, heads.q()},
+          .keys = {qkv, heads.k()},
+          .values = {qkv, heads.v()},
+          .batch = heads.batch,
+          .heads = heads.query,
+          .kv_heads = heads.key,
+          .query_tokens = heads.tokens,
+          .key_tokens = heads.tokens,
+          .dim = heads.dim,
+          .value_dim = heads.value_dim,
+          .window = heads.window,
+          .document = heads.document(heads.tokens),
+          .causal = graph.model().causal,
+          .sinks = add_sinks(graph, heads)};
+}
 
 /// Into a new tensor. The projection may stay alive beside it.
 TensorId add_rotary(GraphBuilder& graph, const std::string& name, TensorId input,

@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "sim/model/layers/graph_builder.h"
+#include "sim/model/layers/heads.h"
 
 namespace stepcast {
 
@@ -36,6 +36,9 @@ struct AttentionCore {
   std::int64_t results_width() const { return heads * value_dim; }
   float scale() const { return 1 / std::sqrt(static_cast<float>(dim)); }
 };
+
+/// Returns the core of the queries, keys and values that `qkv` packs as `heads` says.
+AttentionCore packed_core(GraphBuilder& graph, TensorId qkv, const Heads& heads);
 
 /// Appends attention as one fused kernel (Dao 2023, FlashAttention-2). It saves queries, keys,
 /// values, the result and one log-sum-exp per query and head. The result is (batch * query_tokens,

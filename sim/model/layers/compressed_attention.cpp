@@ -10,6 +10,7 @@
 // windows that reach into the previous rank's tokens.
 #include <algorithm>
 #include <cstdint>
+#include <numeric>
 #include <string>
 
 #include "sim/model/layers/layers.h"
@@ -31,8 +32,8 @@ class CompressedAttention {
   TensorId add(TensorId input) {
     const std::int64_t hidden = model_.hidden_size, rank = model_.latent_attention.query_rank;
     const TensorId latent =
-        norm("attention.query_norm", project("attention.query_latent", input, hidden, rank),
-             tokens_, rank);
+        norm("attention.query_norm",
+             project("attention.query_latent", "q_a_proj", input, hidden, {rank}), tokens_, rank);
     SparseCore core{.keys = add_keys(input),
                     .key_width = heads_.dim,
                     .value_width = heads_.dim,
@@ -52,17 +53,20 @@ class CompressedAttention {
  private:
   /// Appends a linear layer. Set `of_indexer` for the projections of the sparse-attention indexer:
   /// they never use FP8 or FP4, and pass no gradient to their input.
-  TensorId project(const std::string& name, TensorId input, std::int64_t inputs,
-                   std::int64_t outputs, bool of_indexer = false) {
+  TensorId project(const std::string& name, const char* modules, TensorId input,
+                   std::int64_t inputs, std::vector<std::int64_t> outputs,
+                   bool of_indexer = false) {
     return graph_.linear({.name = name,
                           .input = input,
                           .rows = tokens_,
                           .inputs = inputs,
-                          .outputs = outputs,
+                          .outputs = std::reduce(outputs.begin(), outputs.end()),
                           .bias = model_.qkv_bias && !of_indexer,
+                          .sections = outputs,
                           .of_data = of_indexer,
                           .full_precision = of_indexer,
-                          .submodule = Submodule::kQkvProjection});
+                          .submodule = Submodule::kQkvProjection,
+                          .names = modules});
   }
 
   TensorId norm(const std::string& name, TensorId input, std::int64_t rows, std::int64_t width) {
@@ -88,7 +92,8 @@ class CompressedAttention {
                                               .input = latent,
                                               .rows = tokens_,
                                               .inputs = model_.latent_attention.query_rank,
-                                              .outputs = all.columns});
+                                              .outputs = all.columns,
+                                              .names = "q_b_proj"});
     const TensorId normal = add_copy(graph_, "attention.head_norm", projected, all);
     const TensorId queries = rotate("attention.query", normal, heads_.query, heads_.dim, true);
     graph_.set_submodule(first, Submodule::kMlaUpProjection);
@@ -100,7 +105,8 @@ class CompressedAttention {
   TensorId compress(const std::string& name, TensorId input, std::int64_t dim, bool of_indexer) {
     const std::int64_t width = (is_indexed_ ? 2 : 1) * dim;
     const std::int64_t rows = std::max<std::int64_t>(tokens_ / ratio_, 1);
-    const TensorId gated = project(name, input, model_.hidden_size, 2 * width, of_indexer);
+    const TensorId gated = project(name, "kv_proj:0 gate_proj:1", input, model_.hidden_size,
+                                   {width, width}, of_indexer);
     graph_.local_vector(name + ".position_bias", ratio_ * width, Initial::kZeros);
     const TensorId means = graph_.activation(name + ".means", rows * dim);
     const Layout from = Layout::dense(tokens_, 2 * width), to = Layout::dense(rows, dim);
@@ -120,11 +126,11 @@ class CompressedAttention {
   /// tokens, followed by the compressed keys if the layer has any.
   TensorId add_keys(TensorId input) {
     const std::int64_t dim = heads_.dim;
-    const TensorId own =
-        rotate("attention.key",
-               norm("attention.key_norm", project("attention.key", input, model_.hidden_size, dim),
-                    tokens_, dim),
-               1, dim);
+    const TensorId own = rotate(
+        "attention.key",
+        norm("attention.key_norm",
+             project("attention.key", "kv_proj", input, model_.hidden_size, {dim}), tokens_, dim),
+        1, dim);
     if (ratio_ == 0) return own;
     const TensorId compressed = compress("attention.compressor", input, dim, false);
     const Layout near = Layout::dense(1, tokens_ * dim);
@@ -138,12 +144,12 @@ class CompressedAttention {
   IndexInputs add_index(TensorId input, TensorId latent) {
     const Indexer& indexer = model_.indexer;
     const TensorId queries =
-        project("attention.index.query", latent, model_.latent_attention.query_rank,
-                indexer.heads * indexer.head_dim, true);
+        project("attention.index.query", "q_b_proj", latent, model_.latent_attention.query_rank,
+                {indexer.heads * indexer.head_dim}, true);
     return {.queries = rotate("attention.index.query", queries, indexer.heads, indexer.head_dim),
             .keys = compress("attention.index.key", input, indexer.head_dim, true),
-            .weights =
-                project("attention.index.weights", input, model_.hidden_size, indexer.heads, true)};
+            .weights = project("attention.index.weights", "weights_proj", input, model_.hidden_size,
+                               {indexer.heads}, true)};
   }
 
   TensorId add_output(TensorId context) {
@@ -154,7 +160,8 @@ class CompressedAttention {
                                                       .heads = groups,
                                                       .inputs = inputs,
                                                       .outputs = rank,
-                                                      .columns = inputs});
+                                                      .columns = inputs,
+                                                      .names = "o_a_proj"});
     return graph_.linear({.name = "attention.projection",
                           .input = grouped,
                           .rows = tokens_,
@@ -162,7 +169,8 @@ class CompressedAttention {
                           .outputs = model_.hidden_size,
                           .bias = model_.linear_bias || model_.attention_output_bias,
                           .ends_branch = true,
-                          .submodule = Submodule::kAttentionProjection});
+                          .submodule = Submodule::kAttentionProjection,
+                          .names = "o_b_proj"});
   }
 
   GraphBuilder& graph_;

@@ -108,8 +108,7 @@ class ExpertLayer {
                           .inputs = down ? hidden_ : width_,
                           .outputs = down ? width_ : hidden_,
                           .bias = graph_.model().linear_bias,
-                          .projection = down ? Projection::Kind::kExpertLatentDown
-                                             : Projection::Kind::kExpertLatentUp});
+                          .names = down ? "fc1_latent_proj" : "fc2_latent_proj"});
   }
 
   /// Appends the MoE dispatch, the experts and the combine for the all-to-all dispatcher. It sorts

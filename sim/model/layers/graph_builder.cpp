@@ -227,7 +227,9 @@ TensorId GraphBuilder::linear(const Linear& layer) {
               .inputs = {layer.input},
               .saved = {layer.input},
               .submodule = layer.submodule,
-              .projection = {layer.projection}};
+              .projection = {.kind = layer.projection, .names = layer.names}};
+  if (layer.projection == Projection::Kind::kNone && !layer.names.empty())
+    op.projection.kind = Projection::Kind::kOther;
   for (std::size_t i = 0; i < layer.apart.size(); ++i)
     op.outputs.push_back(activation(layer.apart[i], rows * layer.sections[i]));
   if (layer.apart.empty())

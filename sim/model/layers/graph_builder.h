@@ -166,6 +166,7 @@ class GraphBuilder {
     bool full_precision = false;   ///< in 16 bits, whatever other products run in
     Submodule submodule = Submodule::kNone;
     Projection::Kind projection = Projection::Kind::kNone;
+    std::string names = {};  ///< Projection::names
   };
   /// y = x w' + b. Split by outputs (kRows) it takes (local_tokens, inputs) and gives (rows,
   /// outputs); split by inputs (kColumns) it takes (rows, inputs) and gives (local_tokens,

@@ -17,7 +17,8 @@ struct Heads {
         dim(graph.model().head_dim),
         value_dim(graph.model().latent_attention.is_used()
                       ? graph.model().latent_attention.value_head_dim
-                      : dim),
+                  : graph.run().value_head_dim > 0 ? graph.run().value_head_dim
+                                                   : dim),
         batch(graph.shape().batch),
         tokens(graph.shape().seq_len),
         window(graph.run().window),

@@ -53,6 +53,8 @@ TensorId add_weighted_sum(GraphBuilder& graph, const std::string& name,
 Branch add_input_of_block(GraphBuilder& graph, const std::string& name, TensorId streams,
                           std::int64_t weights, std::int64_t scales) {
   const Model& model = graph.model();
+  if (!model.stream_weights)
+    return {.streams = streams, .input = add_weighted_sum(graph, name + ".collapse", {streams}, 1)};
   graph.local_vector(name + ".scale", scales, Initial::kOnes);
   const TensorId mix = graph.linear({.name = name + ".mix",
                                      .input = streams,
@@ -78,10 +80,11 @@ Branch begin_branch(GraphBuilder& graph, const std::string& name, TensorId strea
 
 TensorId end_branch(GraphBuilder& graph, const std::string& name, const Branch& branch,
                     TensorId result) {
-  if (branch.mix == kNoTensor)
-    return add_residual(graph, name + ".residual", result, branch.streams);
-  return add_weighted_sum(graph, name + ".residual", {result, branch.streams, branch.mix},
-                          graph.model().residual_streams);
+  const std::int64_t count = graph.model().residual_streams;
+  if (count == 1) return add_residual(graph, name + ".residual", result, branch.streams);
+  std::vector inputs = {result, branch.streams, branch.mix};
+  std::erase(inputs, kNoTensor);
+  return add_weighted_sum(graph, name + ".residual", inputs, count);
 }
 
 TensorId expand_streams(GraphBuilder& graph, TensorId embedding) {

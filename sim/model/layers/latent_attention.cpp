@@ -50,14 +50,14 @@ class LatentProjections {
                                .inputs = graph_.model().hidden_size,
                                .outputs = heads_ * (still + turning),
                                .sections = {heads_ * turning, heads_ * still},
-                               .projection = Projection::Kind::kQuery};
+                               .names = "q_proj | linear_q_proj"};
     if (latent_.query_rank > 0) {
       const TensorId down =
           add_latent_down(graph_, "attention.query_latent", Projection::Kind::kQueryDown, input,
                           latent_.query_rank);
       layer.input = add_norm_of_width(graph_, "attention.query_norm", down, latent_.query_rank);
       layer.inputs = latent_.query_rank;
-      layer.projection = Projection::Kind::kQueryUp;
+      layer.names = "q_b_proj | linear_q_up_proj";
     }
     return graph_.linear(layer);
   }

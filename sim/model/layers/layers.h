@@ -78,6 +78,10 @@ TensorId add_attention(GraphBuilder& graph, TensorId input);
 /// Adds the gated DeltaNet, KDA or Mamba-2 block that GraphBuilder::run() names. Input and result
 /// are (local_tokens, H).
 TensorId add_recurrent_mixer(GraphBuilder& graph, TensorId input);
+/// Adds only the scan of that block, on rows of queries, keys and values, and of gates.
+TensorId add_scan(GraphBuilder& graph, TensorId input, TensorId gates);
+/// Adds `block`, whose input and result are the residual stream.
+TensorId add_generic_block(GraphBuilder& graph, const GenericBlock& block, TensorId stream);
 /// Adds latent attention over the keys that an indexer selects, up to the output projection. The
 /// input is (local_tokens, H), and the result (tokens, local heads).
 TensorId add_sparse_attention(GraphBuilder& graph, TensorId input, const Heads& heads);

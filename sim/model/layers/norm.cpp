@@ -114,31 +114,27 @@ TensorId add_norm_of_rows(GraphBuilder& graph, const std::string& name, TensorId
   const bool rms = model.norm == Norm::kRmsNorm;
   const Layout all = Layout::dense(tokens, hidden);
   const TensorId output = graph.activation(name, tokens * hidden);
-  const auto vector = [&](const char* part, Initial initial) {
-    return graph.weight({.name = name + part,
-                         .shape = {.columns = hidden, .initial = initial},
-                         .partial_gradient = of.partial});
-  };
-  const WeightId weight = vector(".weight", Initial::kOnes);
-  OperandRef bias = absent(), bias_gradient = absent();
   Operator op{.name = name,
               .inputs = {input},
               .outputs = {output},
               .saved = {input},
-              .weights = {weight},
               .role = OperatorRole::kNorm};
-  if (model.norm_bias) {
-    op.weights.push_back(vector(".bias", Initial::kZeros));
-    bias = graph.held(op.weights.back());
-    bias_gradient = graph.gradient_of_weight(op.weights.back());
-  }
+  const auto vector = [&](bool exists, const char* part, Initial initial) {
+    if (!exists) return std::pair(absent(), absent());
+    op.weights.push_back(graph.weight({.name = name + part,
+                                       .shape = {.columns = hidden, .initial = initial},
+                                       .partial_gradient = of.partial}));
+    return std::pair(graph.held(op.weights.back()), graph.gradient_of_weight(op.weights.back()));
+  };
+  const auto [weight, weight_gradient] = vector(model.norm_weights, ".weight", Initial::kOnes);
+  const auto [bias, bias_gradient] = vector(model.norm_bias, ".bias", Initial::kZeros);
   op.forward = {graph.streaming(rms ? KernelKind::kRmsNormForward : KernelKind::kLayerNormForward,
                                 tokens, hidden,
-                                {value(input, all), graph.held(weight), bias, value(output, all)})};
+                                {value(input, all), weight, bias, value(output, all)})};
   op.backward = {graph.streaming(
       rms ? KernelKind::kRmsNormBackward : KernelKind::kLayerNormBackward, tokens, hidden,
-      {value(input, all), graph.held(weight), gradient(output, all), gradient(input, all),
-       graph.gradient_of_weight(weight), bias_gradient})};
+      {value(input, all), weight, gradient(output, all), gradient(input, all), weight_gradient,
+       bias_gradient})};
   if (!graph.shape().traits.fused_norm) {
     if (!rms && graph.shape().fp32_residual && !model.fp32_norm &&
         graph.size_of(input) == Bytes(size_of(Dtype::kFp32) * all.elements()))

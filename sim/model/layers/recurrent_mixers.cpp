@@ -34,9 +34,13 @@ class RecurrentMixer {
     const std::int64_t k = keys(held_), v = values(held_), heads = held_.value_heads;
     const std::vector sections = {k, k, v, v, heads, heads};
     const std::vector<Columns> in =
-        to_heads("mixer.to_heads", project(input, sections, Kind::kDeltaNetInput), sections);
+        to_heads("mixer.to_heads",
+                 project(input, sections,
+                         "in_proj_qkv:0-2 in_proj_z:3 in_proj_b:4 in_proj_a:5 | in_proj_qkvz:0-3 "
+                         "in_proj_ba:4-5 in_proj"),
+                 sections);
     const TensorId scanned = delta_rule(convolve(in[0], false), in[5], in[4]);
-    return project_back(gated_norm(scanned, in[3], Function::kSilu), Kind::kRecurrentOutput);
+    return project_back(gated_norm(scanned, in[3], Function::kSilu), "out_proj");
   }
 
   TensorId add_kda(TensorId input) {
@@ -44,20 +48,21 @@ class RecurrentMixer {
     // Add the low-rank gates before the input projection, so that their backward passes run after
     // it. The projection's backward collective overwrites the input gradient, and would erase the
     // gates' contributions.
-    const TensorId decay = low_rank("mixer.decay", input, k, Kind::kDecayDown, Kind::kDecayUp);
+    const TensorId decay = low_rank("mixer.decay", input, k, "f");
     std::vector sections = {k, k, v, held_.value_heads};
     TensorId gate = kNoTensor;
     if (graph_.model().delta_rule.full_rank_gate)
       sections.push_back(v);
     else
-      gate = low_rank("mixer.gate", input, v, Kind::kOutputGateDown, Kind::kOutputGateUp);
-    const std::vector<Columns> in =
-        to_heads("mixer.to_heads", project(input, sections, Kind::kKdaInput), sections);
+      gate = low_rank("mixer.gate", input, v, "g");
+    const std::vector<Columns> in = to_heads(
+        "mixer.to_heads", project(input, sections, "q_proj:0 k_proj:1 v_proj:2 b_proj:3 g_proj:4"),
+        sections);
     const Columns decays = to_heads("mixer.decay.to_heads", decay, {k}).front();
     const Columns gates =
         gate == kNoTensor ? in.back() : to_heads("mixer.gate.to_heads", gate, {v}).front();
     const TensorId scanned = delta_rule(convolve(in[0], false), decays, in[3]);
-    return project_back(gated_norm(scanned, gates, Function::kSigmoid), Kind::kAttentionOutput);
+    return project_back(gated_norm(scanned, gates, Function::kSigmoid), "o_proj | linear_proj");
   }
 
   /// Appends a Mamba-2 mixer. Its input projection yields, in order, the gate z, the scan's inputs
@@ -65,14 +70,21 @@ class RecurrentMixer {
   TensorId add_mamba(TensorId input) {
     const std::int64_t k = keys(held_), v = values(held_);
     std::vector sections = {v, k, k, v, held_.value_heads};
-    const TensorId projected = repeat_groups(project(input, sections, Kind::kMambaInput), sections);
+    const TensorId projected = repeat_groups(project(input, sections, "in_proj"), sections);
     const std::vector<Columns> in = to_heads("mixer.to_heads", projected, sections);
     const TensorId scanned = mamba_scan(convolve(in[1], true), in[4]);
-    return project_back(gated_norm(scanned, in[0], Function::kSilu), Kind::kRecurrentOutput);
+    return project_back(gated_norm(scanned, in[0], Function::kSilu), "out_proj");
+  }
+
+  TensorId add_scan(TensorId input, TensorId gates) {
+    const std::int64_t heads = scan_.value_heads, decays = heads * scan_.decays;
+    const Columns beta{gates, Layout::columns_of(rows_, heads + decays, 0, heads)};
+    if (is_mamba()) return mamba_scan(input, beta);
+    return delta_rule(input, {gates, Layout::columns_of(rows_, heads + decays, heads, decays)},
+                      beta);
   }
 
  private:
-  using Kind = Projection::Kind;
   using Function = KernelArguments::Function;
 
   /// A range of columns in a tensor. The tensor has one row for each token of the microbatch,
@@ -108,7 +120,7 @@ class RecurrentMixer {
   static std::int64_t channels(const ScanDims& d) { return 2 * keys(d) + values(d); }
   bool is_mamba() const { return graph_.run().mixer == Mixer::kMamba2; }
 
-  TensorId project(TensorId input, const std::vector<std::int64_t>& sections, Kind kind) {
+  TensorId project(TensorId input, const std::vector<std::int64_t>& sections, const char* modules) {
     return graph_.linear({.name = "mixer.input",
                           .split = SplitAxis::kRows,
                           .input = input,
@@ -116,10 +128,10 @@ class RecurrentMixer {
                           .inputs = hidden_,
                           .outputs = std::reduce(sections.begin(), sections.end()),
                           .sections = sections,
-                          .projection = kind});
+                          .names = modules});
   }
 
-  TensorId project_back(TensorId heads, Kind kind) {
+  TensorId project_back(TensorId heads, const char* modules) {
     return graph_.linear(
         {.name = "mixer.output",
          .split = SplitAxis::kColumns,
@@ -128,26 +140,26 @@ class RecurrentMixer {
          .inputs = values(held_),
          .outputs = hidden_,
          .ends_branch = true,
-         .projection = kind});
+         .names = modules});
   }
 
   /// Adds a low-rank gate of Kimi Delta Attention (KDA): a down-projection to the head size,
   /// followed by an up-projection. The down-projection is replicated on all tensor-parallel ranks.
-  TensorId low_rank(const std::string& name, TensorId input, std::int64_t outputs, Kind down,
-                    Kind up) {
+  TensorId low_rank(const std::string& name, TensorId input, std::int64_t outputs,
+                    const std::string& prefix) {
     const TensorId narrow = graph_.linear({.name = name + ".down",
                                            .input = input,
                                            .rows = shape_.local_tokens(),
                                            .inputs = hidden_,
                                            .outputs = held_.value_dim,
-                                           .projection = down});
+                                           .names = prefix + "_a_proj"});
     return graph_.linear({.name = name + ".up",
                           .split = SplitAxis::kRows,
                           .input = narrow,
                           .rows = shape_.tokens(),
                           .inputs = held_.value_dim,
                           .outputs = outputs,
-                          .projection = up});
+                          .names = prefix + "_b_proj"});
   }
 
   /// If Mamba has fewer B and C groups than there are context-parallel ranks, replicates the B and
@@ -428,6 +440,10 @@ class RecurrentMixer {
 };
 
 }  // namespace
+
+TensorId add_scan(GraphBuilder& graph, TensorId input, TensorId gates) {
+  return RecurrentMixer(graph).add_scan(input, gates);
+}
 
 TensorId add_recurrent_mixer(GraphBuilder& graph, TensorId input) {
   RecurrentMixer mixer(graph);

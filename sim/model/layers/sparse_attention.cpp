@@ -40,13 +40,13 @@ class SparseAttention {
                     .most_chosen = indexer_.top_k};
     const std::int64_t width = indexer_.heads * indexer_.head_dim;
     if (graph_.run().indexer)
-      core.index = {
-          .queries =
-              rotate("attention.index.query",
-                     index_input("attention.index.query", query_latent, latent_.query_rank, width),
-                     width, indexer_.heads),
-          .keys = add_index_keys(input),
-          .weights = index_input("attention.index.weights", input, hidden, indexer_.heads)};
+      core.index = {.queries = rotate("attention.index.query",
+                                      index_input("attention.index.query", "wq_b", query_latent,
+                                                  latent_.query_rank, width),
+                                      width, indexer_.heads),
+                    .keys = add_index_keys(input),
+                    .weights = index_input("attention.index.weights", "weights_proj", input, hidden,
+                                           indexer_.heads)};
     core.queries = add_queries(query_latent);
     const TensorId results = add_sparse_core(graph_, heads_, core);
     return by_head("attention.value_up", results, latent_.key_value_rank, latent_.value_head_dim,
@@ -88,19 +88,20 @@ class SparseAttention {
                     key_width_);
   }
 
-  TensorId index_projection(const std::string& name, TensorId input, std::int64_t inputs,
-                            std::int64_t outputs) {
+  TensorId index_projection(const std::string& name, const char* module, TensorId input,
+                            std::int64_t inputs, std::int64_t outputs) {
     return graph_.linear({.name = name,
                           .input = input,
                           .rows = shape_.local_tokens(),
                           .inputs = inputs,
                           .outputs = outputs,
                           .of_data = true,
-                          .full_precision = true});
+                          .full_precision = true,
+                          .names = module});
   }
-  TensorId index_input(const std::string& name, TensorId input, std::int64_t inputs,
-                       std::int64_t outputs) {
-    return gather_sequence(name, index_projection(name, input, inputs, outputs));
+  TensorId index_input(const std::string& name, const char* module, TensorId input,
+                       std::int64_t inputs, std::int64_t outputs) {
+    return gather_sequence(name, index_projection(name, module, input, inputs, outputs));
   }
   /// Appends the key projection of the indexer, which selects the tokens that sparse attention
   /// attends to. Its keys always use a LayerNorm with a bias, whatever norm the rest of the model
@@ -110,7 +111,7 @@ class SparseAttention {
     with_layer_norm.norm = Norm::kLayerNorm;
     with_layer_norm.norm_bias = true;
     const GraphBuilder::Scope scope(graph_, with_layer_norm, shape_);
-    const TensorId keys = index_projection("attention.index.key", input,
+    const TensorId keys = index_projection("attention.index.key", "wk", input,
                                            with_layer_norm.hidden_size, indexer_.head_dim);
     return all_keys("attention.index.key",
                     add_norm_of_width(graph_, "attention.index.key_norm", keys, indexer_.head_dim),
@@ -129,7 +130,7 @@ class SparseAttention {
                                             .rows = shape_.tokens(),
                                             .inputs = latent_.query_rank,
                                             .outputs = width,
-                                            .projection = Projection::Kind::kQueryUp});
+                                            .names = "q_b_proj | linear_q_up_proj"});
     const TensorId absorbed =
         by_head("attention.key_up", rotate("attention.query", queries, width, heads_.query),
                 latent_.head_dim, latent_.key_value_rank, latent_.rotary_head_dim);
@@ -138,7 +139,8 @@ class SparseAttention {
   }
 
   /// Projects `in` features of each head to `out` features with a per-head matrix. Another `passed`
-  /// features per head are copied unchanged.
+  /// features per head are copied unchanged. Both halves of kv_b_proj get an adapter, so its matrix
+  /// A counts twice.
   TensorId by_head(const std::string& name, TensorId input, std::int64_t in, std::int64_t out,
                    std::int64_t passed) {
     return add_head_linear(graph_, {.name = name,
@@ -147,7 +149,8 @@ class SparseAttention {
                                     .inputs = in,
                                     .outputs = out,
                                     .passed = passed,
-                                    .columns = latent_.key_value_rank});
+                                    .columns = latent_.key_value_rank,
+                                    .names = "kv_b_proj | linear_kv_up_proj"});
   }
 
   GraphBuilder& graph_;

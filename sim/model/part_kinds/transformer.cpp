@@ -110,9 +110,9 @@ std::optional<RelativePositions> read_positions(Fields& fields, Model& model) {
 FieldTable<Model> transformer_part_fields() {
   static const std::vector<FieldRow<Model>> kRows = [] {
     constexpr std::string_view kKeys[] = {
-        "num_layers",      "hidden_size", "num_heads", "num_kv_heads", "head_dim",
-        "ffn_hidden_size", "activation",  "gated_mlp", "norm",         "norm_bias",
-        "linear_bias",     "qkv_bias",    "causal",    "final_norm",   "layers"};
+        "num_layers", "hidden_size", "num_heads", "num_kv_heads", "head_dim",    "ffn_hidden_size",
+        "activation", "gated_mlp",   "norm",      "norm_bias",    "linear_bias", "qkv_bias",
+        "causal",     "final_norm",  "layers",    "blocks"};
     std::vector<FieldRow<Model>> rows;
     for (const FieldRow<Model>& row : model_fields())
       if (std::ranges::count(kKeys, row.spec.key) > 0 ||

@@ -23,6 +23,14 @@ bool any_layer(const Usage& u, Holds holds) {
   });
 }
 
+bool any_block(const Usage& u, bool (*holds)(const GenericBlock&)) {
+  return any_layer(u, [&](const LayerType& layer, std::int64_t) {
+    return std::ranges::any_of(layer.kind.blocks, [&](const std::string& name) {
+      return holds(*layer.model.block(name));
+    });
+  });
+}
+
 /// Returns whether gradients accumulate in 16 bits. Sharded gradients accumulate in the dtype in
 /// which they were reduced.
 bool has_half_gradients(const Usage& u) {
@@ -177,11 +185,6 @@ constexpr Feature kMlmHead{"BERT's masked-token head", "model.mlm_head",
                            [](const Usage& u) { return u.model.mlm_head; }};
 constexpr Feature kLogitsBias{"a bias of the logits", "model.logits_bias",
                               [](const Usage& u) { return u.model.logits_bias; }};
-constexpr Feature kKeysAsValues{"keys that serve as values", "model.layers", [](const Usage& u) {
-                                  return any_layer(u, [](const LayerType& layer, std::int64_t) {
-                                    return layer.kind.keys_as_values;
-                                  });
-                                }};
 constexpr Feature kDistillation{"distillation", "teacher",
                                 [](const Usage& u) { return u.training.teacher != nullptr; }};
 constexpr Feature kDpo{"DPO", "training.objective",
@@ -263,8 +266,28 @@ constexpr Feature kChunks{"chunked attention", "model.layers", [](const Usage& u
                                      layer.kind.chunk < tokens;
                             });
                           }};
-constexpr Feature kRecurrent{"a recurrent mixer", "model.layers",
-                             [](const Usage& u) { return has_recurrent_mixer(u.model); }};
+constexpr Feature kGenericBlock{"a generic block", "model.blocks", [](const Usage& u) {
+                                  return any_block(u, [](const GenericBlock&) { return true; });
+                                }};
+constexpr Feature kBlockMixesTokens{
+    "a generic block that mixes tokens", "model.blocks", [](const Usage& u) {
+      return any_block(u, [](const GenericBlock& block) {
+        return block.mixes_tokens || std::ranges::any_of(block.steps, &BlockStep::heads);
+      });
+    }};
+constexpr Feature kBlockPassesTensors{
+    "a generic block that passes tensors between layers", "model.blocks", [](const Usage& u) {
+      return any_block(u, [](const GenericBlock& block) { return block.passes_tensors; });
+    }};
+constexpr Feature kBlockMasksKeys{
+    "a generic block's sparse attention over more than 8,192 tokens", "model.blocks",
+    [](const Usage& u) {
+      return u.training.seq_len > 8192 &&
+             any_block(u, [](const GenericBlock& block) { return block.masks_keys; });
+    }};
+constexpr Feature kNativeAttention{
+    "a stack with its own attention", "stack.attn_implementation",
+    [](const Usage& u) { return u.traits.attn_implementation == AttentionApi::kNative; }};
 constexpr Feature kSparseAttention{"sparse attention", "model.index_n_heads", [](const Usage& u) {
                                      return any_layer(u, [](const LayerType& layer, std::int64_t) {
                                        return layer.model.has_sparse_attention();
@@ -493,15 +516,25 @@ constexpr Exclusion kExclusions[] = {
      kUnsupported,
      "only the GEMMs of dense transformers are pruned",
      "remove sparsity"},
-    {{&kSparsity, &kQat},
-     {&kRecurrent, &kSparseAttention},
+    {{&kCp},
+     {&kBlockMixesTokens},
      kUnsupported,
-     "it is modeled only for the GEMMs of dense attention and MLPs"},
-    {{&kLora},
-     {&kSparseAttention},
+     "its trace does not show what it needs from other ranks",
+     "use cp 1"},
+    {{&kPp},
+     {&kBlockPassesTensors},
      kUnsupported,
-     "its up-projections are folded into the queries and results, where no adapter is modeled",
-     "set index_n_heads to 0"},
+     "stages send only the residual stream",
+     "use pp 1"},
+    {{&kOperatorRecompute, &kTpOverlap},
+     {&kGenericBlock},
+     kUnsupported,
+     "it needs the block's real operators"},
+    {{&kNativeAttention},
+     {&kBlockMasksKeys},
+     kUnsupported,
+     "only dense attention was traced, which a sparse kernel would beat by far",
+     "use the stack transformers, or a shorter sequence"},
     {{&kSparseAttention},
      {&kUnfusedAttention},
      kUnsupported,
@@ -602,7 +635,6 @@ constexpr Exclusion kExclusions[] = {
      {&kLogitsBias},
      kUnsupported,
      "only the plain cross entropy adds that bias"},
-    {{&kLora}, {&kKeysAsValues}, kUnsupported, "the shared projection has no adapters"},
     {{&kLora},
      {&kOtherAttention},
      kUnsupported,

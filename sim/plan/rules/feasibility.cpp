@@ -91,6 +91,16 @@ class PlanCheck {
     if (problems_.size() > before) return;
     check_tensor_parallel();
     check_sizes();
+    for (const LayerType& layer : plan_.tp > 1 ? layers_ : std::span<const LayerType>())
+      for (const std::string& name : layer.kind.blocks)
+        if (const std::string why =
+                why_not_sharded(*layer.model.block(name), layer.model.hidden_size, plan_.tp);
+            !why.empty())
+          return problems_.push_back({.path = "plan.tp",
+                                      .message = "= " + text(plan_.tp) +
+                                                 " is not supported for the generic block \"" +
+                                                 name + "\": " + why + "; use tp 1",
+                                      .unsupported = true});
   }
 
   void add(std::string path, std::string message) {

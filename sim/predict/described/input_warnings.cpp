@@ -1,5 +1,7 @@
 #include "sim/predict/described/input_warnings.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <cctype>
 #include <charconv>
@@ -11,9 +13,10 @@
 
 #include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
+#include "sim/frameworks/framework_check.h"
 #include "sim/frameworks/framework_rules.h"
+#include "sim/model/composition.h"
 #include "sim/model/parts.h"
-#include "sim/model/vision_tower.h"
 #include "sim/plan/compressors.h"
 #include "sim/plan/stage_plan.h"
 #include "sim/scenario/rank_placement.h"
@@ -279,6 +282,44 @@ void append(std::vector<Problem>& warnings, std::vector<Problem> more, const std
   }
 }
 
+/// Generic blocks are traced in eager PyTorch, so their remainder is an upper bound for a stack
+/// that fuses operators. Its shares are estimated at half the peak FLOP/s, and from the saved
+/// tensors.
+void look_at_generic_blocks(const Scenario& scenario, std::vector<Problem>& all) {
+  const Model& model = text_model_of(scenario.model);
+  if (!model.blocks || !scenario.traits.fused_norm) return;
+  const std::int64_t tokens = scenario.training.seq_len;
+  const ModelParts parts = parts_of(model);
+  double moved = 0, saved = 0, all_saved = 1;
+  for (const ModelParts::Run& run : parts.runs) {
+    const OperatorGraph graph = parts.kinds[run.kind](
+        {.seq_len = tokens, .padded_vocab = model.vocab_size, .traits = scenario.traits});
+    const auto times = [&](Bytes size) { return static_cast<double>(run.count * size.value()); };
+    for (const Operator& op : graph.operators) {
+      const bool is_remainder = op.name.ends_with(".remainder");
+      if (is_remainder) moved += times(bytes_of(op.forward.front().kernel));
+      for (const TensorId tensor : op.saved)
+        (is_remainder ? saved : all_saved) += times(graph.tensors[tensor].size());
+    }
+  }
+  const Device& device = scenario.topology.device;
+  const double remainder = moved / device.memory_bandwidth.value();
+  const double rest = 2 * forward_flops_per_sequence(model, tokens).value() /
+                      device.peak(scenario.training.precision).value();
+  const double time = remainder / (remainder + rest);
+  const double memory =
+      scenario.plan.recompute == Recompute::kFull ? 0 : saved / (saved + all_saved);
+  if (std::max(time, memory) > 0.01)
+    all.push_back({.path = "model.blocks",
+                   .message = fmt::format(
+                       "have about {:.0f} % of the compute time and {:.0f} % of the activations in "
+                       "operators that were traced unfused, so this stack may need less",
+                       100 * time, 100 * memory),
+                   .code = "generic_blocks",
+                   .fields = {{"time_share", number_text(time, 2)},
+                              {"memory_share", number_text(memory, 2)}}});
+}
+
 }  // namespace
 
 std::vector<Problem> input_warnings(const Model& model) {
@@ -355,6 +396,7 @@ std::vector<Problem> input_warnings(const Scenario& scenario) {
   look_at_offload(scenario, all);
   look_at_expert_hooks(scenario, all);
   look_at_unsloth(scenario, all);
+  look_at_generic_blocks(scenario, all);
   look_at_framework(scenario, all);
   if (const auto& stages = scenario.plan.stages;
       stages && stages->schedule && stages->microbatch_group_size > 0)

@@ -11,6 +11,7 @@
 #include "sim/base/json_fields.h"
 #include "sim/base/json_list.h"
 #include "sim/base/printed.h"
+#include "sim/base/process/program_output.h"
 #include "sim/base/text_encoding.h"
 #include "sim/predict/load/load_capture.h"
 #include "tools/cli/common/scenario_arguments.h"

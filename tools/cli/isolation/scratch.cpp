@@ -11,6 +11,7 @@
 #include <system_error>
 
 #include "sim/base/error.h"
+#include "sim/base/process/program_output.h"
 #include "tools/preload/protocol.h"
 
 namespace stepcast::cli {
@@ -46,12 +47,6 @@ fs::path lasting_cache() {
 }
 
 }  // namespace
-
-fs::path user_cache() {
-  const char *const cache = std::getenv("XDG_CACHE_HOME"), *const home = std::getenv("HOME");
-  if (cache != nullptr && *cache != 0) return fs::absolute(cache) / "stepcast";
-  return home != nullptr && *home != 0 ? fs::absolute(home) / ".cache/stepcast" : fs::path();
-}
 
 Scratch::Scratch() : cache_(lasting_cache()) {
   const char* const variable = std::getenv("TMPDIR");

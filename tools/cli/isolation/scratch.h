@@ -10,9 +10,6 @@
 
 namespace stepcast::cli {
 
-/// Returns ~/.cache/stepcast or its equivalent, or an empty path if the user has no home.
-std::filesystem::path user_cache();
-
 class Scratch {
  public:
   /// Creates a hidden folder in $TMPDIR, and one in /dev/shm. Throws Error(kIo).

@@ -67,6 +67,8 @@ Model normalized_model(Model model, std::int64_t seq_len) {
   model.modules.clear();
   model.fp32_norm = model.has_zero_centered_norms();  // Precision alone changes no weight.
   model.allows_dropout = true;
+  model.parallel_residual = false;
+  model.activation_tensors = 0;
   model.experts.scales_inputs = false;
   model.layer_runs = listed_layers_of(model);
   model.ffn_hidden_size = model.experts.dense_layers = 0;

@@ -113,13 +113,11 @@ TokenCounts printed_counts(const std::string& printed, std::size_t sequences) {
 }
 
 /// Counts the tokens of `sequences` with the tokenizer.json at `file`. Applies the chat template in
-/// the same folder, if there is one. Runs the Python interpreter named by $STEPCAST_PYTHON, or
-/// python3 by default.
+/// the same folder, if there is one.
 TokenCounts count_tokens(std::span<const SampleText> sequences, const std::string& file) {
   std::string input;
   for (const SampleText& sequence : sequences) input += line_for_tokenizer(sequence);
-  const char* const chosen = std::getenv("STEPCAST_PYTHON");
-  const std::string python = chosen != nullptr && *chosen != '\0' ? chosen : "python3";
+  const std::string python = user_python();
   const auto [code, printed] =
       run_program({python, "-c", std::string(kCountingProgram[0].text), file}, input);
   if (code == ProgramOutput::kNoTemporaryFile)
