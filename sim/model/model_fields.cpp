@@ -346,8 +346,12 @@ constexpr FieldRow<Model> kModelFields[] = {
         "parallel_residual",
         "Attention and MLP read the same input, each through its own norm (Pythia)")
         .in(kAttentionFields),
-    field<&Model::activation_tensors>("activation_tensors", "Further tensors of the MLP's inner width that Transformers saves, because it writes the activation in Python: 3 for `gelu_new`")
-        .range(0, 100).in(kAttentionFields),
+    field<&Model::activation_tensors>(
+        "activation_tensors",
+        "Further tensors of the MLP's inner width that Transformers saves, because it writes the "
+        "activation in Python: 3 for `gelu_new`")
+        .range(0, 100)
+        .in(kAttentionFields),
     field<&Model::norm_weights>("norm_weights", "Norms have a learned weight").in(kAttentionFields),
     field<&Model::attention_output_bias>(
         "attention_output_bias", "The output projection has a bias even without `linear_bias`")

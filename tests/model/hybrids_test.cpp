@@ -43,6 +43,11 @@ TEST(Hybrids, HaveTheParametersOfTheirCheckpoints) {
            {"deepseek-v3.2", 671'877'944'064},
            {"glm-5", 743'911'218'432},
            {"glm-5.2", 743'377'019'904},
+           {"lfm2.5-1.2b", 1'170'340'608},
+           {"lfm2.5-8b-a1b", 8'467'856'832},
+           {"jamba-v0.1", 51'570'323'328},
+           {"minimax-m2.5", 228'689'764'864},
+           {"muse-glimmer-30b", 27'854'780'928},
            {"deepseek-v4-flash", 284'332'230'231},
            {"deepseek-v4-pro", 1'572'997'179'491}})
     EXPECT_EQ(count_parameters(shipped_hybrid(name)).total, count) << name;

@@ -32,8 +32,8 @@ MAMBA = {"mamba_n_heads": 8, "mamba_d_head": 64, "mamba_d_state": 16, "mamba_chu
 # The families that only the describer reads, with the further keys of a small model.
 FAMILIES: dict[str, dict[str, Any]] = {
     **dict.fromkeys("afmoe biogpt bitnet codegen cohere2_moe diffllama falcon_mamba gptj granite_swa hyperclovax "
-                    "laguna mamba minimax_m3_vl_text mpt nanochat olmo persimmon xglm gpt_neox_japanese doge".split(), {}),
-    "falcon": {"num_kv_heads": 4}, "granitemoe_swa": {},
+                    "laguna mamba minimax_m3_vl_text mpt nanochat olmo persimmon xglm".split(), {}),
+    "gpt_neox_japanese": {}, "doge": {}, "falcon": {"num_kv_heads": 4}, "granitemoe_swa": {},
     "bamba": {"attn_layer_indices": [2], **MAMBA},
     "falcon_h1": {"mamba_d_ssm": 512, **MAMBA},
     "jamba": {"attn_layer_period": 4, "attn_layer_offset": 2},

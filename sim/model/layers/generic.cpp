@@ -114,14 +114,14 @@ class GenericOperators {
     const Heads heads(graph_);
     const std::int64_t width =
         step.kind == kAttention ? heads.projection() : (2 * keys + values) / shape_.tp;
+    const std::int64_t gates =
+        step.kind == kMamba2 ? 1 : 1 + (step.kind == kKda ? step.key_dim : 1);
     const TensorId input = add_input(name, last, tokens * width);
     const TensorId output =
         step.kind == kAttention
             ? add_attention_core(graph_, packed_core(graph_, input, heads))
-            : add_scan(
-                  graph_, input,
-                  add_input(name + ".gates", input,
-                            tokens * heads.query * (step.kind == kKda ? step.key_dim + 1 : 2)));
+            : add_scan(graph_, input,
+                       add_input(name + ".gates", input, tokens * heads.query * gates));
     graph_.set_run(outer);
     return output;
   }

@@ -22,8 +22,10 @@ TensorId add_one_input_activation(GraphBuilder& graph, const std::string& name, 
                                   std::int64_t tokens, std::int64_t ffn) {
   const Layout all = Layout::dense(tokens, ffn);
   const Activation activation = graph.model().activation;
-  const TensorId output = add_elementwise(graph, name, up, all, function_of(activation),
-      activation == Activation::kRelu && graph.shape().traits.attn_implementation != AttentionApi::kNative);
+  const TensorId output =
+      add_elementwise(graph, name, up, all, function_of(activation),
+                      activation == Activation::kRelu &&
+                          graph.shape().traits.attn_implementation != AttentionApi::kNative);
   Operator& op = graph.last_operator();
   if (!graph.shape().traits.fused_bias_gelu && graph.model().linear_bias)  // the bias
     op.forward.insert(op.forward.begin(), graph.streaming(KernelKind::kCopy, all.elements(), 0,
@@ -151,13 +153,16 @@ TensorId add_mlp(GraphBuilder& graph, TensorId input, const std::string& name,
     const TensorId gate = add_fp8_copy(graph, name + ".gate.fp8", first);
     activation = add_gated_activation(graph, name + ".activation", gate, up, tokens, ffn);
   }
-  if (const Traits& traits = graph.shape().traits; model.activation_tensors > 0 && !traits.fused_bias_gelu && traits.attn_implementation != AttentionApi::kNative) {
+  if (const Traits& traits = graph.shape().traits;
+      model.activation_tensors > 0 && !traits.fused_bias_gelu &&
+      traits.attn_implementation != AttentionApi::kNative) {
     // About two kernels of each pass read and write each such tensor.
     const Layout all = Layout::dense(tokens, model.activation_tensors * ffn);
     const TensorId saved = graph.activation(name + ".intermediates", all.elements());
     Operator& op = graph.last_operator();
     op.saved.push_back(op.outputs.emplace_back(saved));
-    op.forward.push_back(graph.streaming(KernelKind::kCopy, 2 * all.elements(), 0, {absent(), value(saved, all)}));
+    op.forward.push_back(
+        graph.streaming(KernelKind::kCopy, 2 * all.elements(), 0, {absent(), value(saved, all)}));
     op.backward.push_back(op.forward.back());
   }
   graph.set_submodule(graph.num_operators() - 1, Submodule::kMlpActivation);

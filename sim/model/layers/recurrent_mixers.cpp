@@ -77,7 +77,7 @@ class RecurrentMixer {
   }
 
   TensorId add_scan(TensorId input, TensorId gates) {
-    const std::int64_t heads = scan_.value_heads, decays = heads * scan_.decays;
+    const std::int64_t heads = scan_.value_heads, decays = is_mamba() ? 0 : heads * scan_.decays;
     const Columns beta{gates, Layout::columns_of(rows_, heads + decays, 0, heads)};
     if (is_mamba()) return mamba_scan(input, beta);
     return delta_rule(input, {gates, Layout::columns_of(rows_, heads + decays, heads, decays)},

@@ -231,5 +231,6 @@ def main() -> None:
         except Exception as error:
             reason = " ".join(str(error).split())[:300]
             result = {"error": f"Transformers {transformers.__version__} cannot build or trace it: "
-                               f"{type(error).__name__}: {reason}" + failing_line(traceback.extract_tb(error.__traceback__))}
+                               f"{type(error).__name__}: {reason}"
+                               + failing_line(traceback.extract_tb(error.__traceback__))}
     print(json.dumps(result))
