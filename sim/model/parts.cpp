@@ -73,6 +73,15 @@ std::vector<LayerType> layer_types(const Model& model) {
 }
 
 bool has_recurrent_mixer(const Model& model) {
+  // The scans and convolutions of generic blocks carry a state too.
+  const auto& text = composition_of(model).text_model;
+  if (const auto& blocks = text ? text->blocks : model.blocks;
+      blocks && std::ranges::any_of(*blocks, [](const GenericBlock& block) {
+        return block.mixes_tokens || std::ranges::any_of(block.steps, [](const BlockStep& step) {
+                 return step.kind > BlockStep::Kind::kAttention;
+               });
+      }))
+    return true;
   if (!model.composition)
     return std::ranges::any_of(model.layer_runs, is_recurrent, &LayerRun::mixer);
   return std::ranges::any_of(model.composition->layers,

@@ -174,8 +174,12 @@ std::vector<LinearModule> modules_named(std::string_view name, const OperatorGra
 
 /// Returns whether the target `name` explicitly refers to routed experts, by the "experts." prefix
 /// or by one of Mixtral's expert module names.
-bool names_routed_experts(std::string_view name) {
-  return name.starts_with(kRoutedPrefix) || is_listed(name, kMixtralNames);
+bool names_routed_experts(std::string_view name, const ModuleNaming& naming) {
+  const auto renames = [&](std::string_view entry) {
+    return take_until('=', entry) == name && !entry.empty();
+  };
+  return name.starts_with(kRoutedPrefix) ||
+         (is_listed(name, kMixtralNames) && std::ranges::none_of(naming.of_model, renames));
 }
 
 /// The operator graphs of the unsharded model, and the order in which they run.
@@ -257,10 +261,12 @@ class AdapterCheck {
     for (const Part& part : composition_of(model_).parts)
       if (part.modules) check_listed_modules(*part.modules, "the part " + part.name);
     check_overlaps();
-    if (problems_.empty() && !adapters_.on_experts && !adapts_any_module())
+    if (problems_.empty() && !adapts_any_module(false))
       add("targets",
           "selects only routed experts, but on_experts is false; write \"experts.\" before the "
           "names, or add other modules");
+    if (problems_.empty() && !model_.composition && !adapts_any_module(true))
+      add("targets", "selects only the indexer, which the loss does not train; add other modules");
   }
 
  private:
@@ -270,10 +276,11 @@ class AdapterCheck {
                         : given_.problem("by default " + message));
   }
 
-  bool adapts_any_module() const {
+  bool adapts_any_module(bool with_input_gradient) const {
     return std::ranges::any_of(whole_.kinds, [&](const OperatorGraph& graph) {
       return std::ranges::any_of(graph.operators, [&](const Operator& op) {
-        return !adapted_modules(adapters_, graph, op).empty();
+        return !(with_input_gradient && op.inputs.empty()) &&
+               !adapted_modules(adapters_, graph, op).empty();
       });
     });
   }
@@ -337,7 +344,9 @@ std::vector<LinearModule> adapted_modules(const Adapters& adapters, const Operat
   std::vector<LinearModule> modules;
   if (op.projection.kind == ProjectionKind::kNone || graph.frozen) return modules;
   for (const std::string& name : adapters.targets) {
-    if (op.projection.routed && !adapters.on_experts && !names_routed_experts(name)) continue;
+    if (op.projection.routed && !adapters.on_experts &&
+        !names_routed_experts(name, adapters.naming))
+      continue;
     for (const LinearModule& module : modules_named(name, graph, op, adapters.naming)) {
       const auto is_same = [&](const LinearModule& known) {
         return known.first == module.first && known.count == module.count;

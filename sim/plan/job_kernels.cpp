@@ -46,6 +46,17 @@ std::vector<const KernelRule*> job_kernel_rules(const Model& model,
       if (const KernelRule* const rule = kernel_rule(site, query);
           rule != nullptr && std::ranges::count(rules, rule) == 0)
         rules.push_back(rule);
+    for (const std::string& name : layer.kind.blocks)
+      for (const BlockStep& step : layer.model.block(name)->steps) {
+        if (step.kind <= BlockStep::Kind::kAttention) continue;
+        const LayerType scan{
+            layer.model,
+            {{.mixer = step.kind >= BlockStep::Kind::kMamba2 ? Mixer::kMamba2 : Mixer::kKda}}};
+        if (const KernelRule* const rule =
+                kernel_rule(kScan, kernel_query(scan, plan, training, traits));
+            rule != nullptr && !std::ranges::contains(rules, rule))
+          rules.push_back(rule);
+      }
   }
   return rules;
 }

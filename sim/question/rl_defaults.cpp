@@ -4,6 +4,7 @@
 #include <numeric>
 
 #include "sim/apps/rl/rl/rl_prediction.h"
+#include "sim/model/parts.h"
 #include "sim/question/defaults.h"
 #include "sim/scenario/spellings.h"
 
@@ -78,10 +79,12 @@ class RlDefaults {
     const std::string usual = needs_megatron ? "megatron-core" : "transformers";
     job_.assume("stack", usual, "--stack");
     const std::string stack = job_.get("stack").value_or(usual);
-    // Default to FlashAttention-2 if the GPU supports it. It requires Ampere or later, which is
-    // detected by the GPU's support for bf16.
+    // Default to FlashAttention-2 if the GPU and the heads allow it. It requires Ampere or later,
+    // which is detected by the GPU's support for bf16.
     if (library_name(stack, library_, &Library::stack_file) == "transformers" &&
-        device.peak_bf16 > FlopsPerSec{})
+        device.peak_bf16 > FlopsPerSec{} &&
+        std::ranges::all_of(layer_types(model),
+                            [](const LayerType& layer) { return layer.model.head_dim <= 256; }))
       job_.assume("stack.attention", "flash2");
     job_.assume("training.loss", "fused");
     const std::optional<Stack> loaded = changed_stack(job_, library_);

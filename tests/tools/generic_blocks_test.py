@@ -75,6 +75,21 @@ class GenericBlocks(unittest.TestCase):
         self.assertEqual(self.predicted(renamed, "--gpus 1 --lora --lora-target-modules w_in")["trainable_parameters"],
                          4 * 16 * (2048 + 2 * 8192))
 
+    def test_the_names_of_dense_modules_select_no_experts(self) -> None:
+        flags = "--gpus 1 --lora --lora-target-modules q_proj,k_proj,v_proj,out_proj,in_proj,w1,w2,w3"
+        self.assertEqual(self.predicted("lfm2.5-8b-a1b", flags)["trainable_parameters"], 5_701_632)  # PEFT 0.18.1
+
+    def test_adapters_on_the_indexer_alone_are_refused(self) -> None:
+        done = stepcast("predict", "glm-5.2", "--gpus 1 --lora --lora-target-modules wq_b")
+        self.assertEqual((done.returncode, "indexer" in done.stderr), (3, True))
+
+    def test_a_scan_of_a_generic_block_needs_its_package(self) -> None:
+        fused, plain = (self.predicted("jamba-v0.1", f"--gpus 1 --lora --recompute none {flag}")
+                        for flag in ("", "--set stack.packages=mamba-ssm==none"))
+        # Each of 28 scans saves 20 bytes for each of 16 states of 8192 channels.
+        self.assertAlmostEqual((plain["peak_memory_bytes"] - fused["peak_memory_bytes"]) / (28 * 20 * 16 * 8192 * 4096),
+                               1, delta=0.1)
+
     def test_seeded_jobs_of_all_kinds_of_blocks_are_answered_or_refused(self) -> None:
         models = "gemma4-e2b glm-5.3-flash lfm2.5-8b-a1b minimax-m3 mimo-v2-flash jamba-v0.1 glm-5.2 deepseek-v4-flash"
         options = ["--tp 2", "--tp 2 --set plan.sequence_parallel=false", "--pp 2", "--fsdp", "--lora", "--qlora",

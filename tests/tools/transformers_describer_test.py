@@ -115,6 +115,10 @@ class Describer(unittest.TestCase):
             with self.subTest(family), self.assertRaisesRegex(model_trace.Refusal, reason):
                 described(transformers.CONFIG_MAPPING[family]())
 
+    def test_it_tells_which_keys_transformers_ignores(self) -> None:
+        given = json.loads(small_config("lfm2").to_json_string()) | {"hiden_size": 512}
+        self.assertEqual(given.keys() - set(model_file.describe(given)["read_keys"]) - {"model_type"}, {"hiden_size"})
+
     def test_the_program_runs_it_once_and_none_of_the_models_code(self) -> None:
         with tempfile.TemporaryDirectory() as name:
             folder = pathlib.Path(name)
@@ -127,6 +131,7 @@ class Describer(unittest.TestCase):
             environment["STEPCAST_PYTHON"] = "false"
             again = stepcast("import", "auto", "config.json", cwd=folder, env=environment)
             self.assertEqual((first.returncode, again.stdout), (0, first.stdout), first.stderr)
+            self.assertNotIn("not modeled", first.stderr)
             self.assertFalse((folder / "ran").exists())
 
 

@@ -22,9 +22,11 @@ constexpr EmbeddedFile kDescriberModules[] = {
 };
 
 /// Runs the modules among its arguments. The current folder leaves the search path, since it may be
-/// a downloaded model with Python files of its own.
+/// a downloaded model with Python files of its own. Packages of GPU kernels cannot run on the meta
+/// device.
 constexpr const char* kDescriberLoader = R"(import sys
 sys.path[:] = filter(None, sys.path)
+sys.modules.update(dict.fromkeys(["causal_conv1d", "mamba_ssm", "fla"]))
 from importlib.util import module_from_spec, spec_from_loader
 sources = dict(zip(sys.argv[1::2], sys.argv[2::2]))
 for name in "model_trace", "known_blocks", "model_file":
@@ -42,7 +44,7 @@ std::string run_describer(const std::string& config) {
   JsonWriter json;
   json.begin_object();
   json.member("error", words[0] +
-                           " cannot import PyTorch and Transformers 5. Install them, or set "
+                           " cannot import or run PyTorch and Transformers 5. Install them, or set "
                            "STEPCAST_PYTHON to a Python that has them");
   json.end_object();
   return json.text();

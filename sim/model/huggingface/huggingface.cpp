@@ -226,10 +226,17 @@ Model read_described_model(const JsonValue& whole, Fields& fields, const Problem
                           traced("flops") -
                       1) > 0.03)
       error = "stepcast's blocks do not have the parameters and FLOPs of its trace";
-    HuggingFaceConfig(fields, "").name_unread_keys("*", model);
+    // No code of the checkpoint runs, so a key that Transformers ignores is only a warning.
+    Problems ignored;
+    Fields text(fields.value(), ignored);
+    HuggingFaceConfig config(text, "");
+    for (const JsonValue& key : answer.member("read_keys")->elements())
+      config.mark_read(json_or_text(key));
+    config.name_unread_keys(std::string(kSettingsOfRows) + " " + std::string(kTowerKeys), model);
     if (error.empty()) return model;
   }
-  for (const Problem& problem : found.all()) problems.add(problem);
+  for (const Problem& problem : found.all())
+    if (problem.unsupported) problems.add(problem);
   const JsonValue type = whole.member("model_type").value_or(whole);
   Problem problem = type.problem("= " + type.excerpt() +
                                  " needs the describer (tools/manual/describer.md), but " + error);

@@ -83,19 +83,6 @@ class GenericOperators {
 
   TensorId add_core(const std::string& name, const BlockStep& step, TensorId last) {
     using enum BlockStep::Kind;
-    const std::int64_t keys = step.key_heads * step.key_dim, values = step.heads * step.value_dim;
-    const std::int64_t tokens = shape_.tokens();
-    if (step.kind == kMamba1) {
-      // The scan is bound by the updates of its states. As many bytes per update make it as fast as
-      // FlashAttention-2 at 2K tokens, and 7 times as fast at 32K [Gu and Dao 2023, section 4.5].
-      constexpr double kBytesPerUpdate = 4;
-      const std::int64_t channels = tokens * values / shape_.tp;
-      Operator op = link(name, {add_input(name, last, 3 * channels)}, channels,
-                         kBytesPerUpdate * static_cast<double>(channels * step.key_dim));
-      op.saved = op.inputs;
-      graph_.add(std::move(op));
-      return graph_.last_output();
-    }
     const Model own{.name = name,
                     .num_heads = step.heads,
                     .num_kv_heads = step.key_heads,
@@ -106,24 +93,47 @@ class GenericOperators {
     const GraphBuilder::Scope scope(graph_, own, shape_);
     const LayerRun outer = graph_.run();
     constexpr Mixer kMixers[] = {Mixer::kNone, Mixer::kAttention, Mixer::kGatedDeltaNet,
-                                 Mixer::kKda, Mixer::kMamba2};
+                                 Mixer::kKda,  Mixer::kMamba2,    Mixer::kMamba2};
     graph_.set_run({.value_head_dim = step.value_dim,
                     .window = step.window,
                     .mixer = kMixers[std::to_underlying(step.kind)],
                     .blocks = outer.blocks});
+    const TensorId output =
+        step.kind == kMamba1 ? add_mamba1(name, step, last) : add_heads(name, step, last);
+    graph_.set_run(outer);
+    return output;
+  }
+
+  /// The fused scan is bound by the updates of its states. At 4 bytes per update it is as fast as
+  /// FlashAttention-2 at 2K tokens, and 7 times as fast at 32K [Gu and Dao 2023, section 4.5].
+  /// Transformers' fallback loops over the tokens, and saves five fp32 values per update.
+  TensorId add_mamba1(const std::string& name, const BlockStep& step, TensorId last) {
+    const bool is_fused = !graph_.kernel_form(KernelSite::kScan);
+    const std::int64_t channels = shape_.tokens() * step.heads * step.value_dim / shape_.tp;
+    const auto updates = static_cast<double>(channels * step.key_dim);
+    const TensorId input =
+        add_input(name, last, 3 * channels + (is_fused ? 0 : elements_in(20 * updates)));
+    Operator op = link(name, {input}, channels, (is_fused ? 4 : 3 * 20) * updates);
+    op.saved = {input};
+    op.calls = static_cast<std::uint32_t>(is_fused ? 1 : 4 * shape_.seq_len);
+    graph_.add(std::move(op));
+    return graph_.last_output();
+  }
+
+  TensorId add_heads(const std::string& name, const BlockStep& step, TensorId last) {
+    using enum BlockStep::Kind;
+    const std::int64_t keys = step.key_heads * step.key_dim, values = step.heads * step.value_dim;
+    const std::int64_t tokens = shape_.tokens();
     const Heads heads(graph_);
     const std::int64_t width =
         step.kind == kAttention ? heads.projection() : (2 * keys + values) / shape_.tp;
     const std::int64_t gates =
         step.kind == kMamba2 ? 1 : 1 + (step.kind == kKda ? step.key_dim : 1);
     const TensorId input = add_input(name, last, tokens * width);
-    const TensorId output =
-        step.kind == kAttention
-            ? add_attention_core(graph_, packed_core(graph_, input, heads))
-            : add_scan(graph_, input,
-                       add_input(name + ".gates", input, tokens * heads.query * gates));
-    graph_.set_run(outer);
-    return output;
+    return step.kind == kAttention
+               ? add_attention_core(graph_, packed_core(graph_, input, heads))
+               : add_scan(graph_, input,
+                          add_input(name + ".gates", input, tokens * heads.query * gates));
   }
 
   TensorId add_remainder(TensorId stream, TensorId last) {

@@ -62,7 +62,7 @@ class RecurrentMixer {
     const Columns gates =
         gate == kNoTensor ? in.back() : to_heads("mixer.gate.to_heads", gate, {v}).front();
     const TensorId scanned = delta_rule(convolve(in[0], false), decays, in[3]);
-    return project_back(gated_norm(scanned, gates, Function::kSigmoid), "o_proj | linear_proj");
+    return project_back(gated_norm(scanned, gates, Function::kSigmoid), "");
   }
 
   /// Appends a Mamba-2 mixer. Its input projection yields, in order, the gate z, the scan's inputs
@@ -131,6 +131,7 @@ class RecurrentMixer {
                           .names = modules});
   }
 
+  /// Without `modules`, the projection has the names of attention's output projection.
   TensorId project_back(TensorId heads, const char* modules) {
     return graph_.linear(
         {.name = "mixer.output",
@@ -140,6 +141,8 @@ class RecurrentMixer {
          .inputs = values(held_),
          .outputs = hidden_,
          .ends_branch = true,
+         .projection =
+             *modules == 0 ? Projection::Kind::kAttentionOutput : Projection::Kind::kOther,
          .names = modules});
   }
 

@@ -285,6 +285,13 @@ constexpr Feature kBlockMasksKeys{
       return u.training.seq_len > 8192 &&
              any_block(u, [](const GenericBlock& block) { return block.masks_keys; });
     }};
+constexpr Feature kBlockWritesAttention{
+    "a generic block whose attention is written in Python", "model.blocks", [](const Usage& u) {
+      return any_block(u, [](const GenericBlock& block) {
+        return block.pair_flops > 0 && block.pair_saved_bytes > 0 && !block.masks_keys &&
+               std::ranges::none_of(block.steps, &BlockStep::heads) && block.steps.size() > 1;
+      });
+    }};
 constexpr Feature kNativeAttention{
     "a stack with its own attention", "stack.attn_implementation",
     [](const Usage& u) { return u.traits.attn_implementation == AttentionApi::kNative; }};
@@ -529,7 +536,13 @@ constexpr Exclusion kExclusions[] = {
     {{&kOperatorRecompute, &kTpOverlap},
      {&kGenericBlock},
      kUnsupported,
-     "it needs the block's real operators"},
+     "it needs the block's real operators",
+     "use recompute \"full\" and tp_overlap \"bulk\""},
+    {{&kNativeAttention},
+     {&kBlockWritesAttention},
+     kUnsupported,
+     "its trace stores all scores, which a fused kernel does not",
+     "use the stack transformers"},
     {{&kNativeAttention},
      {&kBlockMasksKeys},
      kUnsupported,

@@ -322,7 +322,8 @@ std::string transformers_config(const Scenario& scenario, const std::string& own
                   .path = "model",
                   .message =
                       ": stepcast knows no model_type of Transformers with these layers; give the "
-                      "model as a config.json, or name its weights with --checkpoint",
+                      "model as a text-only config.json without auto_map, or name its weights with "
+                      "--checkpoint",
                   .unsupported = true};
   for (const ConfigClass& type : classes_to_try(scenario)) {
     std::string text = config_text(type, values, scenario.model);

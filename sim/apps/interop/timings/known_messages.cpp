@@ -141,7 +141,8 @@ std::optional<StatedCause> KnownMessages::cause_of(const Note& error) const {
   const bool lacks_memory = error.code == kLogEndsOutOfMemory;
   for (const MessageRow& row : message_rows())
     if (const auto seen = seen_.find(row.phrase);
-        row.kind == "error" && seen != seen_.end() && seen->second.last + kNearbyLines >= line &&
+        row.kind == "error" && seen != seen_.end() && !seen_.contains(row.unless) &&
+        seen->second.last + kNearbyLines >= line &&
         (!lacks_memory || (row.code == "collective_timeout" && seen->second.first < line)))
       return row.cause_at(seen->second.last, std::string(row.phrase));
   std::optional<StatedCause> phase;

@@ -56,13 +56,13 @@ Kernel for_active_experts(Kernel gemm, const Experts& experts) {
 /// Returns the KV cache bytes that one rank stores per token in one layer. If `tp` exceeds the
 /// number of KV heads, heads are replicated so that each rank has one. With multi-head latent
 /// attention (MLA), every rank stores the whole latent vector.
-double cache_bytes_of(const Model& layer, std::int64_t tp) {
+double cache_bytes_of(const Model& layer, std::int64_t value_dim, std::int64_t tp) {
   const LatentAttention& latent = layer.latent_attention;
   constexpr std::int64_t kElementBytes = 2;
   if (latent.is_used())
     return static_cast<double>(kElementBytes * (latent.key_value_rank + latent.rotary_head_dim));
   const std::int64_t heads = std::max<std::int64_t>(layer.num_kv_heads / tp, 1);
-  return static_cast<double>(2 * kElementBytes * layer.head_dim * heads);  // a key and a value
+  return static_cast<double>(kElementBytes * (layer.head_dim + value_dim) * heads);
 }
 
 /// Returns the bytes that one rank stores for a sequence in one recurrent layer: its fp32 state,
@@ -109,10 +109,10 @@ double workspace_of(const Model& model, const EngineSettings& settings, double b
 /// Returns one rank's FLOPs to attend to one cached token in one layer: one multiply-add per head
 /// for each element of the key and of the value. In multi-head latent attention (MLA), the latent
 /// vector serves as both key and value.
-double attention_flops_of(const Model& layer, std::int64_t tp) {
+double attention_flops_of(const Model& layer, std::int64_t value_dim, std::int64_t tp) {
   const LatentAttention& latent = layer.latent_attention;
-  const std::int64_t width =
-      latent.is_used() ? 2 * latent.key_value_rank + latent.rotary_head_dim : 2 * layer.head_dim;
+  const std::int64_t width = latent.is_used() ? 2 * latent.key_value_rank + latent.rotary_head_dim
+                                              : layer.head_dim + value_dim;
   return static_cast<double>(2 * width * layer.num_heads) / static_cast<double>(tp);
 }
 
@@ -219,11 +219,12 @@ void Decoder::size_cache(const Model& model, const Device& device, const CostMod
       state_bytes += layers * state_bytes_of(model, run.used_mixer(), settings_.tp);
     if (run.used_mixer() != Mixer::kAttention) continue;
     const Model layer = as_layer(model, {run});
-    const double bytes = cache_bytes_of(layer, settings_.tp);
+    const std::int64_t value_dim = run.value_head_dim > 0 ? run.value_head_dim : layer.head_dim;
+    const double bytes = cache_bytes_of(layer, value_dim, settings_.tp);
     token_bytes += layers * bytes;
-    const Seconds read(std::max(
-        bytes / memory_bandwidth_.value(),
-        attention_flops_of(layer, settings_.tp) / device.peak(sixteen_bits_of(device)).value()));
+    const Seconds read(std::max(bytes / memory_bandwidth_.value(),
+                                attention_flops_of(layer, value_dim, settings_.tp) /
+                                    device.peak(sixteen_bits_of(device)).value()));
     const std::int64_t window = std::max(run.window, run.chunk);
     const std::int64_t heads = std::max<std::int64_t>(layer.num_heads / settings_.tp, 1);
     const auto chunk = static_cast<std::int64_t>(kPrefillChunk);

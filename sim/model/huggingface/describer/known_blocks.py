@@ -104,7 +104,8 @@ class Layer:
     def take_matrices(self, ups: dict[Step, str], down: Step, gated: bool) -> None:
         used, tensor = self.operators(down.parent), 2 * down.sizes["inputs"] * LENGTHS[0]
         self.fields.setdefault("activation", "swiglu" if gated and (used["silu"] or used["sigmoid"]) else
-                               "gelu" if not used["relu"] else "squared_relu" if used["pow"] else "relu")
+                               "gelu" if used["gelu"] or not used["relu"] else
+                               "squared_relu" if used["pow"] else "relu")
         if down.parent:
             norms = [path for path, one in self.modules.items() if is_norm(one) and is_within(path, down.parent)]
             self.other_norms += norms

@@ -11,6 +11,7 @@ import re
 import sys
 import traceback
 from typing import Any
+from unittest import mock
 
 import torch
 import transformers
@@ -21,8 +22,6 @@ from known_blocks import LENGTHS, Json, Layer, count_parameters, is_norm
 from model_trace import Refusal, Trace, failing_line, traced
 
 MAX_LAYERS = 1000
-OWN_KEYS = {"num_layers": "num_hidden_layers", "num_heads": "num_attention_heads",
-            "num_kv_heads": "num_key_value_heads"}
 # Fields are left out if they have these values, or else false, 0 or "none". None keeps a field with any value.
 USUAL: Json = {
     **dict.fromkeys("rotary experts indexer attention mlp norm_weights hc_weights final_norm dropout".split(), True),
@@ -49,17 +48,14 @@ def build(given: Json) -> tuple[Any, Any]:
     has_images = kind in modeling_auto.MODEL_FOR_IMAGE_TEXT_TO_TEXT_MAPPING_NAMES
     if not is_causal and not has_images:
         raise Refusal(f"Transformers {transformers.__version__} has no such causal language model, and remote code is "
-                      "not run. Upgrade Transformers, name the family whose code it shares, or use `stepcast capture`")
+                      "not run. Upgrade Transformers, write the model's fields, or use `stepcast capture`")
     config = transformers.CONFIG_MAPPING[kind].from_dict(cleaned(given))
     text = config.get_text_config(decoder=True)
-    for key, own in OWN_KEYS.items():
-        if key in given and not hasattr(type(text), key) and given[key] != getattr(text, own, given[key]):
-            raise Refusal(f"Transformers would ignore {key}; set {own}")
     if getattr(text, "num_hidden_layers", 0) > MAX_LAYERS:
         raise Refusal(f"it describes at most {MAX_LAYERS} layers")
     is_encoder = hasattr(type(text), "add_cross_attention") and not getattr(text, "is_decoder", True)
-    if config.is_encoder_decoder or is_encoder:
-        raise Refusal("it is not a decoder")
+    if config.is_encoder_decoder or is_encoder or getattr(text, "is_causal", True) is False:
+        raise Refusal("it is not a decoder with causal attention")
     has_images &= text is not config or not is_causal
     with torch.device("meta"):
         auto = transformers.AutoModelForImageTextToText if has_images else transformers.AutoModelForCausalLM
@@ -134,7 +130,22 @@ def layer_list(entries: list[Json]) -> list[Json]:
 
 
 def describe(given: Json) -> Json:
-    model, config = build(given)
+    """Adds the keys of the text model that Transformers has declared, converted or read."""
+    read = set()
+
+    def watch(config: Any, key: str) -> Any:
+        read.add(key)
+        return attribute(config, key)
+    attribute = transformers.PreTrainedConfig.__getattribute__
+    with mock.patch.object(transformers.PreTrainedConfig, "__getattribute__", watch):
+        model, config = build(given)
+        answer = describe_model(model, config)
+    text = given.get("text_config") or given.get("llm_config") or given.get("language_config") or given
+    return answer | {"read_keys": [key for key in text
+                                   if key in read or key in config.__dataclass_fields__ or key not in vars(config)]}
+
+
+def describe_model(model: Any, config: Any) -> Json:
     model.train()
     kinds = layers_of(model, config)
 

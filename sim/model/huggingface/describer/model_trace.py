@@ -165,6 +165,8 @@ class Tracer(TorchDispatchMode):  # type: ignore[misc]
 
     def attention(self, module: Any, query: Any, key: Any, value: Any, *_: Any, **options: Any) -> tuple[Any, None]:
         batch, heads, queries, width = query.shape
+        if options.get("position_bias") is not None:
+            self.save(options["position_bias"])
         if (batch, queries, key.shape[2]) != (1, self.tokens, self.tokens) or not getattr(module, "is_causal", True):
             raise Refusal("its attention is not causal among the tokens of one sequence")
         return self.stand_in("attention", (query, key, value), (1, queries, heads, value.shape[3]),

@@ -96,6 +96,23 @@ std::vector<std::string> matched_modules(const Predicate& matches, const Model& 
   return modules;
 }
 
+/// Returns whether `matches` may select a module whose path the describer has not recorded.
+template <typename Predicate>
+bool may_match_described_module(const Predicate& matches, const Model& model) {
+  std::vector<std::string> names;
+  for (const std::string& entry : model.modules)
+    if (entry.contains('=')) names.push_back(entry.substr(0, entry.find('=')));
+  for (const GenericBlock& block : model.blocks ? *model.blocks : std::vector<GenericBlock>())
+    for (const BlockStep& step : block.steps) names.append_range(step.modules);
+  for (const std::string& module : split_at(kLayerModules, " "))
+    std::erase(names, last_name(module));
+  for (const std::string_view prefix : kLayerPrefixes)
+    for (const char* const parent : {"0.", "0.self_attn.", "0.mlp."})
+      for (const std::string& name : names)
+        if (matches(std::string(prefix) + parent + name)) return true;
+  return false;
+}
+
 void read_target_pattern(Config& config, const std::string& key, FineTune& tune) {
   if (has_recurrent_mixer(tune.run.model))
     return config.refuse(key,
@@ -109,7 +126,8 @@ void read_target_pattern(Config& config, const std::string& key, FineTune& tune)
     const auto matches = [&](const std::string& path) {
       return std::regex_match(path, expression);
     };
-    modules = matched_modules(matches, tune.run.model);
+    if (!may_match_described_module(matches, tune.run.model))
+      modules = matched_modules(matches, tune.run.model);
     if (matches("model.embed_tokens")) tune.leave_out(key + ": the adapter on embed_tokens");
     for (const char* path : kTowerModules) {
       if (modules.empty() || !tune.run.model.vision || !matches(path)) continue;
