@@ -63,7 +63,7 @@ constexpr FieldRow<LayerRun> kLayerRunFields[] = {
                               "`false`: the layer has no indexer. It reuses the keys that an "
                               "earlier layer chose, or attends to all compressed keys"),
     custom_field<LayerRun>(
-        "blocks", "The [generic blocks](describer.md#generic-blocks) that run first, by name",
+        "blocks", "The [generic blocks](#generic-blocks) that run first, by name",
         R"({"type": "array", "minItems": 1, "items": {"type": "string"}})",
         [](const JsonValue& list, Problems& problems, LayerRun& run) {
           run.blocks = read_model_modules(list, problems);
@@ -492,7 +492,7 @@ constexpr FieldRow<Model> kModelFields[] = {
         .range(0, 100)
         .in(kMoeFields),
     custom_field<Model>(
-        "blocks", "[Generic blocks](describer.md#generic-blocks), by the names that `layers` uses",
+        "blocks", "[Generic blocks](#generic-blocks), by the names that `layers` uses",
         R"({"type": "object", "additionalProperties": {"$ref": "#/$defs/block"}})",
         [](const JsonValue& value, Problems& problems, Model& model) {
           model.blocks =

@@ -198,13 +198,16 @@ struct WholeModel {
     });
   }
 
-  /// Returns every name of a linear module, in the order of the operators.
+  /// Returns every name of a linear module, the usual ones first.
   std::vector<std::string> module_names(const ModuleNaming& naming) const {
     std::vector<std::string> names;
-    for (const OperatorGraph& graph : kinds)
-      for (const Operator& op : graph.operators)
-        for (const AdapterTarget& target : targets_of(op.projection, naming))
-          if (!std::ranges::contains(names, target.name)) names.emplace_back(target.name);
+    for (const bool is_usual : {true, false})
+      for (const OperatorGraph& graph : kinds)
+        for (const Operator& op : graph.operators)
+          for (const AdapterTarget& target : targets_of(op.projection, naming))
+            if ((!is_usual || target.use == AdapterTarget::Use::kInAllLinear) &&
+                !std::ranges::contains(names, target.name))
+              names.emplace_back(target.name);
     return names;
   }
 
@@ -265,7 +268,7 @@ class AdapterCheck {
       add("targets",
           "selects only routed experts, but on_experts is false; write \"experts.\" before the "
           "names, or add other modules");
-    if (problems_.empty() && !model_.composition && !adapts_any_module(true))
+    if (problems_.empty() && is_layer_stack(model_) && !adapts_any_module(true))
       add("targets", "selects only the indexer, which the loss does not train; add other modules");
   }
 

@@ -345,10 +345,10 @@ TEST(MegatronFlags, NothingIsReplacedSilently) {
                       "--exp-avg-sq-dtype fp8")
                 .training.optimizer,
             "sgd");
-  EXPECT_EQ(small_gpt("--fp16 --use-precision-aware-optimizer --exp-avg-dtype bf16 "
-                      "--exp-avg-sq-dtype bf16")
-                .training.formats.moments,
-            StateDtype::kBf16);
+  std::string fp16 =
+      kSmallGpt + "--use-precision-aware-optimizer --exp-avg-dtype bf16 --exp-avg-sq-dtype bf16";
+  fp16.replace(fp16.find("--bf16"), 6, "--fp16");
+  EXPECT_EQ(read_megatron_run(fp16, "run.sh").training.formats.moments, StateDtype::kBf16);
   // --hidden-dropout defaults to 0.1 with any norm.
   EXPECT_EQ(small_gpt("--normalization RMSNorm").left_out.size(), 1U);
   EXPECT_EQ(read_megatron_run(kSmallGpt + "--recompute-activations", "run.sh",

@@ -2,6 +2,8 @@
 
 #include <gtest/gtest.h>
 
+#include <cstdlib>
+
 #include "sim/base/json_writer.h"
 #include "sim/model/huggingface/quantization.h"
 #include "sim/model/layer_runs.h"
@@ -9,6 +11,11 @@
 
 namespace stepcast {
 namespace {
+
+// These tests are of the reader alone. tests/tools/transformers_describer_test.py has the
+// describer.
+[[maybe_unused]] const int kWithoutDescriber =
+    ::setenv("STEPCAST_PYTHON", "false", 1) + ::setenv("XDG_CACHE_HOME", "/dev/null", 1);
 
 Model read(const std::string& config, const std::string& file = "config.json") {
   Problems problems;
@@ -190,7 +197,7 @@ TEST(HuggingFaceConfig, WhatIsNotModelledIsSaidByItsKey) {
   EXPECT_NE(refusal(hybrid, ErrorKind::kUnsupported).find("layer_types has \"conv\""),
             std::string::npos);
   EXPECT_NE(refusal(R"({"model_type": "whisper"})", ErrorKind::kUnsupported)
-                .find("model_type = \"whisper\" is not a supported model family; known: llama"),
+                .find("model_type = \"whisper\" needs the describer"),
             std::string::npos);
   EXPECT_NE(refusal(R"({"model_type": "llama", "hidden_size": 64})", ErrorKind::kInput)
                 .find("num_hidden_layers: missing"),
@@ -238,16 +245,10 @@ TEST(HuggingFaceConfig, ReadsTheSlidingWindowsThatApply) {
             (Windows{0, 4096}));
 }
 
-TEST(HuggingFaceConfig, ReadsAnUnknownFamilyAsItsRelativeIfAllKeysAreKnown) {
-  const Model model = read(small("novel", R"(, "rope_theta": 1e6, "eos_token_id": 2)"));
-  EXPECT_EQ(count_parameters(model).total, parameters(small("llama")));
-  ASSERT_EQ(model.warnings.size(), 1u);
-  EXPECT_NE(model.warnings[0].message.find("read as \"llama\""), std::string::npos);
-  EXPECT_EQ(read(small("qwen3_novel")).qk_norm, QkNorm::kPerHead);
-  EXPECT_NE(
-      refusal(small("novel", R"(, "ssm_state": 16, "conv_width": 4)"), ErrorKind::kUnsupported)
-          .find("these keys are unknown: ssm_state, conv_width"),
-      std::string::npos);
+TEST(HuggingFaceConfig, LeavesAnUnknownFamilyToTheDescriber) {
+  for (const char* const type : {"novel", "qwen3_novel"})
+    EXPECT_TRUE(refusal(small(type), ErrorKind::kUnsupported).contains("needs the describer"))
+        << type;
 }
 
 TEST(HuggingFaceConfig, WarnsOfATowerThatIsLeftOut) {
@@ -435,10 +436,10 @@ TEST(HuggingFaceConfig, Gemma4sLayersHaveTheModelsSizesUnlessOverridden) {
   EXPECT_EQ(count(R"({"1": {"num_key_value_heads": 2}}, "attention_k_eq_v": true)"), 756176128);
 }
 
-TEST(HuggingFaceConfig, WarnsOfTheHeadOfABertDecoder) {
+TEST(HuggingFaceConfig, LeavesABertDecoderToTheDescriber) {
   const std::string decoder =
       R"(, "max_position_embeddings": 8, "is_decoder": true, "architectures": ["BertLMHeadModel"])";
-  EXPECT_EQ(read(small("bert", decoder)).warnings.at(0).path, "architectures");
+  EXPECT_TRUE(refusal(small("bert", decoder), ErrorKind::kUnsupported).contains("names a decoder"));
 }
 
 TEST(HuggingFaceConfig, WarnsOfLayersThatACheckpointLeavesUnquantized) {

@@ -351,7 +351,7 @@ bool names_setting(const JobCase& input, const std::string& path) {
 TEST(DecidingSettings, IncludeAnUnsetDeferGradSync) {
   for (const std::string defers : {"false", "true"}) {
     JobCase input{.layers = 160,
-                  .stack = "torchtitan",
+                  .stack = "pytorch",
                   .switches = R"("traits": {"defer_grad_sync": )" + defers + "}",
                   .plan = R"("dp": 32, "zero_stage": 3, "recompute": "full")"};
     EXPECT_TRUE(names_setting(input, "plan.defer_grad_sync")) << defers;

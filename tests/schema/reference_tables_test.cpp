@@ -134,15 +134,12 @@ TEST(ReferenceTables, OfScenariosAreCurrent) {
 TEST(ReferenceTables, OfModelsAreCurrent) {
   expect_current("models.md",
                  {{"model", reference_table(describe(model_fields()), {""})},
+                  {"block", reference_table(describe(generic_block_fields()))},
+                  {"step", reference_table(describe(block_step_fields()))},
                   {"layers", reference_table(describe(layer_run_fields()))},
                   {"attention", reference_table(describe(model_fields()), {kAttentionFields})},
                   {"mixers", reference_table(describe(model_fields()), {kMixerFields})},
                   {"experts", reference_table(describe(model_fields()), {kMoeFields})}});
-}
-
-TEST(ReferenceTables, OfGenericBlocksAreCurrent) {
-  expect_current("describer.md", {{"block", reference_table(describe(generic_block_fields()))},
-                                  {"step", reference_table(describe(block_step_fields()))}});
 }
 
 TEST(ReferenceTables, OfRlAreCurrent) {

@@ -35,6 +35,7 @@ Texts candidates(const FieldSpec& spec) {
       {"modules", R"(["qkv_proj"])"},
       {"also_trained", R"(["head"])"},
       {"layers", R"([{"count": 2, "sliding_window": 8}, {"mlp": false}])"},
+      {"blocks", R"({"b": {"steps": [{"modules": {"w": 8}, "inputs": 4}], "saved_bytes": 1.5}})"},
       {"vision", R"({"text_tokens": 4, "parts": {"pixels": {"kind": "patches"}}})"},
       {"fitted_generations", R"(["ampere", "hopper"])"},
       {"fitted_precisions", R"(["fp8"])"},

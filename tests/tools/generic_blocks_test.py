@@ -81,7 +81,7 @@ class GenericBlocks(unittest.TestCase):
 
     def test_adapters_on_the_indexer_alone_are_refused(self) -> None:
         done = stepcast("predict", "glm-5.2", "--gpus 1 --lora --lora-target-modules wq_b")
-        self.assertEqual((done.returncode, "indexer" in done.stderr), (3, True))
+        self.assertEqual((done.returncode, "indexer" in done.stderr), (2, True))
 
     def test_a_scan_of_a_generic_block_needs_its_package(self) -> None:
         fused, plain = (self.predicted("jamba-v0.1", f"--gpus 1 --lora --recompute none {flag}")

@@ -239,7 +239,7 @@ Model read_described_model(const JsonValue& whole, Fields& fields, const Problem
     if (problem.unsupported) problems.add(problem);
   const JsonValue type = whole.member("model_type").value_or(whole);
   Problem problem = type.problem("= " + type.excerpt() +
-                                 " needs the describer (tools/manual/describer.md), but " + error);
+                                 " needs the describer (tools/manual/models.md), but " + error);
   problem.unsupported = true;
   problems.add(problem);
   return {};

@@ -134,7 +134,8 @@ def describe(given: Json) -> Json:
     read = set()
 
     def watch(config: Any, key: str) -> Any:
-        read.add(key)
+        if "/models/" in sys._getframe(1).f_code.co_filename:  # Other code also visits all keys.
+            read.add(key)
         return attribute(config, key)
     attribute = transformers.PreTrainedConfig.__getattribute__
     with mock.patch.object(transformers.PreTrainedConfig, "__getattribute__", watch):
