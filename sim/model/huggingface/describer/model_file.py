@@ -130,7 +130,7 @@ def layer_list(entries: list[Json]) -> list[Json]:
 
 
 def describe(given: Json) -> Json:
-    """Adds the keys of the text model that Transformers has declared, converted or read."""
+    """Adds the keys of the text model, except for sizes that Transformers ignores."""
     read = set()
 
     def watch(config: Any, key: str) -> Any:
@@ -142,8 +142,11 @@ def describe(given: Json) -> Json:
         model, config = build(given)
         answer = describe_model(model, config)
     text = given.get("text_config") or given.get("llm_config") or given.get("language_config") or given
-    return answer | {"read_keys": [key for key in text
-                                   if key in read or key in config.__dataclass_fields__ or key not in vars(config)]}
+    read |= {key for key in text if key in config.__dataclass_fields__ or key not in vars(config)}
+    sizes = [value for key, value in (text | config.to_dict()).items() if key in read or key not in text]
+    # Public files repeat their sizes under older names, and have switches that the family's code has built in.
+    return answer | {"read_keys": [key for key, value in text.items()
+                                   if key in read or type(value) is not int or value < 2 or value in sizes]}
 
 
 def describe_model(model: Any, config: Any) -> Json:
