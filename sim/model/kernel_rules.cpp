@@ -49,7 +49,7 @@ constexpr KernelRule kRules[] = {
      "Dao-AILab/flash-attention issue 2427"},
     {kAttention, kCannotStart,
      [](Query q) {
-       return q.traits.attn_implementation == AttentionApi::kFlash &&
+       return q.traits.attn_implementation == AttentionApi::kFlash && q.model.causal &&
               (q.layer.chunk > 0 || (q.model.has_sparse_attention() && q.cp == 1));
      },
      "Transformers has no FlashAttention for chunked or sparse attention", "use SDPA",

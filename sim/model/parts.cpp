@@ -77,7 +77,8 @@ bool has_recurrent_mixer(const Model& model) {
   const auto& text = composition_of(model).text_model;
   if (const auto& blocks = text ? text->blocks : model.blocks;
       blocks && std::ranges::any_of(*blocks, [](const GenericBlock& block) {
-        return block.mixes_tokens || std::ranges::any_of(block.steps, [](const BlockStep& step) {
+        return (block.mixes_tokens && !block.masks_keys) ||
+               std::ranges::any_of(block.steps, [](const BlockStep& step) {
                  return step.kind > BlockStep::Kind::kAttention;
                });
       }))

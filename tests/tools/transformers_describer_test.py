@@ -116,8 +116,8 @@ class Describer(unittest.TestCase):
                 described(transformers.CONFIG_MAPPING[family]())
 
     def test_it_tells_which_keys_transformers_ignores(self) -> None:
-        given = json.loads(small_config("lfm2").to_json_string()) | {"hiden_size": 520}
-        self.assertEqual(given.keys() - set(model_file.describe(given)["read_keys"]) - {"model_type"}, {"hiden_size"})
+        given = json.loads(small_config("lfm2").to_json_string()) | {"hiden_size": 520, "num_layers": 2}
+        self.assertEqual(given.keys() - set(model_file.describe(given)["read_keys"]), {"hiden_size", "num_layers"})
 
     def test_the_program_runs_it_once_and_none_of_the_models_code(self) -> None:
         with tempfile.TemporaryDirectory() as name:

@@ -184,7 +184,7 @@ std::vector<Offer> offers_of_table(const std::string& path, const Library& libra
     return reading.unreadable.size() > before;
   });
   if (!proposal.is_standard || reading.offers.empty() ||
-      (declared == options.columns.end() &&
+      (declared == options.columns.end() && !sheet.table.column("price_per_gpu_hour") &&
        std::ranges::any_of(reading.notes, is_about_low_price)) ||
       (reading.has_delisted && !mapping.skips_delisted) ||
       (!reading.unreadable.empty() && !mapping.skips_unreadable))

@@ -145,8 +145,9 @@ def describe(given: Json) -> Json:
     read |= {key for key in text if key in config.__dataclass_fields__ or key not in vars(config)}
     sizes = [value for key, value in (text | config.to_dict()).items() if key in read or key not in text]
     # Public files repeat their sizes under older names, and have switches that the family's code has built in.
-    return answer | {"read_keys": [key for key, value in text.items()
-                                   if key in read or type(value) is not int or value < 2 or value in sizes]}
+    read |= {key for key, value in text.items() if (type(value) is not int or value < 2 or value in sizes)
+             and answer["model"].get(key, value) == value}
+    return answer | {"read_keys": sorted(read & text.keys())}
 
 
 def describe_model(model: Any, config: Any) -> Json:

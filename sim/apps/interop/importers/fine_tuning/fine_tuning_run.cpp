@@ -171,8 +171,13 @@ void finish_packages(FineTune& tune) {
 /// targets explicitly name MLP modules; "experts." before a name needs no switch. That release
 /// stores a layer's experts as one tensor, which both PEFT's all-linear and bitsandbytes skip.
 void finish_experts(FineTune& tune) {
-  const bool names_mlp = std::ranges::any_of(tune.adapters.targets, [](const std::string& target) {
-    return is_listed(target, "gate_proj up_proj down_proj gate_up_proj w1 w2 w3");
+  const bool names_mlp = std::ranges::any_of(tune.adapters.targets, [&](const std::string& target) {
+    // A described model may give these names to its dense MLPs alone.
+    return is_listed(target, "gate_proj up_proj down_proj gate_up_proj") ||
+           (is_listed(target, "w1 w2 w3") &&
+            std::ranges::none_of(tune.run.model.modules, [&](const std::string& entry) {
+              return entry.starts_with(target + "=");
+            }));
   });
   tune.adapters.on_experts = names_mlp || !tune.run.model.experts.are_used() ||
                              !tune.run.stack.starts_with("transformers") ||
