@@ -100,6 +100,13 @@ inline std::map<std::string, Texts> examples() {
       {"model.vision",
        {R"({"text_tokens":4,"parts":{"pixels":{"kind":"patches","image":[3,8,8],"patch":4,)"
         R"("hidden_size":64}}})"}},
+      // tests/tools/generic_blocks_test.py draws jobs whose blocks have steps.
+      {"model.blocks.rest.steps", {"[]"}},
+      {"model.parts.transformer.blocks.rest.steps", {"[]"}},
+      {"model.blocks", {}},
+      {"model.layers[].blocks", {}},
+      {"model.parts.transformer.blocks", {}},
+      {"model.parts.transformer.layers[].blocks", {}},
       {"model.parts", {}},
       {"model.tasks", {}},
       {"model.tasks[].name", {}},

@@ -17,6 +17,7 @@
 #include "sim/frameworks/framework_rules.h"
 #include "sim/model/composition.h"
 #include "sim/model/parts.h"
+#include "sim/model/vision_tower.h"
 #include "sim/plan/compressors.h"
 #include "sim/plan/stage_plan.h"
 #include "sim/scenario/rank_placement.h"

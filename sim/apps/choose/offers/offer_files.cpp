@@ -16,6 +16,7 @@
 #include "sim/base/plain_text.h"
 #include "sim/base/text/file_extension.h"
 #include "sim/base/text_encoding.h"
+#include "sim/base/words.h"
 #include "sim/report/owned_cost.h"
 #include "sim/scenario/gpus/gpu_names.h"
 #include "sim/scenario/resolve.h"
