@@ -115,6 +115,12 @@ class Describer(unittest.TestCase):
             with self.subTest(family), self.assertRaisesRegex(model_trace.Refusal, reason):
                 described(transformers.CONFIG_MAPPING[family]())
 
+    def test_it_refuses_experts_and_projections_that_the_model_file_would_lose(self) -> None:
+        for family, keys, reason in (("lfm2", {"num_experts": 64}, "ignores num_experts"),
+                                     ("opt", {"word_embed_proj_dim": 128}, "not as wide")):
+            with self.subTest(family), self.assertRaisesRegex(model_trace.Refusal, reason):
+                model_file.describe(json.loads(small_config(family).to_json_string()) | keys)
+
     def test_it_tells_which_keys_transformers_ignores(self) -> None:
         given = json.loads(small_config("lfm2").to_json_string()) | {"hiden_size": 520, "num_layers": 2}
         self.assertEqual(given.keys() - set(model_file.describe(given)["read_keys"]), {"hiden_size", "num_layers"})

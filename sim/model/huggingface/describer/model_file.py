@@ -143,6 +143,11 @@ def describe(given: Json) -> Json:
         answer = describe_model(model, config)
     text = given.get("text_config") or given.get("llm_config") or given.get("language_config") or given
     read |= {key for key in text if key in config.__dataclass_fields__ or key not in vars(config)}
+    experts = [key for key, value in text.items()
+               if key not in read and re.search("expert|moe", key) and type(value) is int and value > 1]
+    if experts and "num_experts" not in answer["model"]:
+        raise Refusal(f"Transformers ignores {experts[0]} and builds a dense model. Write the model's fields, or "
+                      "remove the keys of experts if it has none")
     sizes = [value for key, value in (text | config.to_dict()).items() if key in read or key not in text]
     # Public files repeat their sizes under older names, and have switches that the family's code has built in.
     read |= {key for key, value in text.items() if (type(value) is not int or value < 2 or value in sizes)
@@ -169,7 +174,8 @@ def describe_model(model: Any, config: Any) -> Json:
     streams, uneven = divmod(tracers[0].layers[usual].stream, hidden)
     for tracer, kind in itertools.product(tracers, counts):  # Cross-attention to images does not run.
         tracer.layers.setdefault(kind, Trace(stream=streams * hidden))
-    if uneven or any(trace.stream != streams * hidden for trace in tracers[0].layers.values()):
+    if uneven or getattr(config, "hidden_size", hidden) != hidden or any(
+            trace.stream != streams * hidden for trace in tracers[0].layers.values()):
         raise Refusal("its layers are not as wide as its embedding")
     if streams > 1:
         fields |= {"hc_mult": streams, "hc_weights": False}
