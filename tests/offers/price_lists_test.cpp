@@ -203,6 +203,14 @@ TEST(PriceLists, AnOfferThatNewerPricesLackCountsOnlyIfTheMappingSaysSo) {
             "H100-SXM-80GB 1 on_demand 0 0\nH100-SXM-80GB 3 on_demand 0 0\n");
 }
 
+TEST(PriceLists, TheOldPriceOfARenamedOfferDoesNotWin) {
+  const std::string history =
+      "date,provider,gpu,price\n2026-09-01,a,H100,2\n2026-10-01,a,NVIDIA H100 SXM,3";
+  const std::string columns = "valid_on=date,provider=provider,gpu=gpu,price=price";
+  EXPECT_NE(reading_of(history, columns).find(columns + ",skip=delisted'"), std::string::npos);
+  EXPECT_EQ(reading_of(history, columns + ",skip=delisted"), "H100-SXM-80GB 3 on_demand 0 0\n");
+}
+
 TEST(PriceLists, WhatCannotBeReadIsRefusedWithItsLineAndValue) {
   for (const auto& [table, start] : QuoteCases{
            {"gpu,price,months\nH100,2,a while", ":2: months = \"a while\" is not one term"},

@@ -130,6 +130,14 @@ class SheetReader {
           date && *date < tomorrow)
         newest[identity(row)] = std::max(newest[identity(row)], *date);
     const auto day = [](QuotedDate date) { return std::chrono::floor<std::chrono::days>(date); };
+    // An offer may have been renamed, so any newer price of its seller may have replaced it.
+    const auto seller = [](const QuoteRow& row) {
+      return lower_case(row.text(row.text("provider").empty() ? "name" : "provider"));
+    };
+    std::map<std::string, QuotedDate> newest_of_seller;
+    for (const QuoteRow& row : rows_)
+      newest_of_seller[seller(row)] =
+          std::max(newest_of_seller[seller(row)], newest[identity(row)]);
     std::set<QuotedDate> replaced_days;
     for (const QuoteRow& row : rows_)
       if (const auto date = read_quoted_date(row.text("valid_on"), is_day_first);
@@ -153,7 +161,8 @@ class SheetReader {
                read_availability(row.text("remark comment")) == false)
         reason = fmt::format(R"(is not available ("{}"))", row.text("remark comment"));
       else if (date("valid_on") && !date("valid_until") &&
-               replaced_days.contains(day(*date("valid_on"))))
+               (replaced_days.contains(day(*date("valid_on"))) ||
+                day(*date("valid_on")) < day(newest_of_seller[seller(row)])))
         reason = kDelisted;
     }
     return reasons;
