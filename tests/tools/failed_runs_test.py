@@ -134,6 +134,12 @@ class StatedCauses(Case):
             self.write("run.log", loop_log(30 * [self.time]) + timeout + line + "\n")
             self.assertEqual(self.first_cause("run.log"), "collective_timeout")
 
+    def test_interleaved_tracebacks_give_the_phase(self) -> None:
+        lines = traceback("train", "evaluation_loop", "forward").splitlines(keepends=True)
+        ahead, late = ([f"[rank{rank}]: {line}" for line in lines] for rank in range(2))
+        self.write("run.log", "".join(ahead[:-1] + late[:1] + ahead[-1:] + late[1:2]))
+        self.assertEqual(self.first_cause("run.log"), "evaluation")
+
     def test_an_earlier_traceback_gives_no_phase(self) -> None:
         self.write("run.log", traceback("from_pretrained", error="OSError: busy\n") +
                    loop_log(30 * [self.time]) + traceback("train", "forward"))

@@ -112,7 +112,12 @@ void KnownMessages::add(std::string_view text, std::int64_t line, bool has_metri
       add_frame(name.substr(name.rfind('.') + 1), line);
     }
   if (has_metrics) return;
-  if (text_after(text, "(most recent call last)")) {
+  // Ranks interleave their tracebacks, so those that begin before the next error count as one.
+  const bool is_open = !tracebacks_.empty() && !tracebacks_.back().has_error &&
+                       line <= tracebacks_.back().frames.last + kNearbyLines;
+  if (is_open) {
+    tracebacks_.back().has_error = text.contains("Error:") || text.contains("Exception:");
+  } else if (text_after(text, "(most recent call last)")) {
     if (tracebacks_.size() == kMaxTracebacks) tracebacks_.pop_front();
     tracebacks_.push_back({.frames = {line, line}});
   }
