@@ -48,9 +48,9 @@ std::string name_of_checkpoint(const JsonValue& config) {
   return path ? std::filesystem::path(path->as_string().value_or("")).filename() : "";
 }
 
-bool has_class_ending_in(HuggingFaceConfig& config, std::string_view task) {
+bool has_class(HuggingFaceConfig& config, std::string_view patterns) {
   return std::ranges::any_of(config.list("architectures"), [&](const JsonValue& name) {
-    return name.as_string().value_or("").ends_with(task);
+    return is_listed(name.as_string().value_or(""), patterns);
   });
 }
 
@@ -138,9 +138,9 @@ void read_bert(HuggingFaceConfig& config, Model& model) {
   model.final_norm = false;
   model.embedding_norm = true;
   model.token_types = config.size("type_vocab_size", 2);
-  model.pooler = model.nsp_head = has_class_ending_in(config, "ForPreTraining");
-  model.mlm_head = model.pooler || has_class_ending_in(config, "ForMaskedLM");
-  if (has_class_ending_in(config, "LMHeadModel"))
+  model.pooler = model.nsp_head = has_class(config, "*ForPreTraining");
+  model.mlm_head = model.pooler || has_class(config, "*ForMaskedLM");
+  if (has_class(config, "*LMHeadModel"))
     config.reject_as_unsupported("architectures", "names a decoder, whose head is not modeled");
 }
 
@@ -326,11 +326,15 @@ Model read_huggingface_model(const JsonValue& whole, Fields& fields, Problems& p
   if (model.experts.are_used()) check_experts(fields, model);
   Fields outer(whole, problems);
   HuggingFaceConfig top(outer, "");
-  if (has_class_ending_in(top, "Classification") || has_class_ending_in(top, "QuestionAnswering"))
+  const bool lacks_logits = has_class(top, "*Classification *QuestionAnswering") ||
+                            (model.causal && !is_nested && has_class(top, "*Model") &&
+                             !has_class(top, "*LMHeadModel *LMModel"));
+  if (lacks_logits)
     model.warnings.push_back(
         {.path = "architectures",
-         .message = "names a classifier, but the model is simulated with logits over its "
-                    "vocabulary, which take more time and memory",
+         .message =
+             "names a classifier or an embedding model, but it is simulated with logits over "
+             "its vocabulary, which take more time and memory",
          .code = "model_key_not_modeled"});
   // Llama 4 contains a complete causal language model, which follows only its own flag.
   if (is_known && is_nested && top.value("tie_word_embeddings") &&

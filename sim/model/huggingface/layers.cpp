@@ -33,7 +33,8 @@ class LayerReader {
       : config_(config), family_(family), type_(type), model_(model) {}
 
   void read() {
-    if (family_.has(Family::kLatentAttention)) read_latent_attention(config_, model_);
+    if (family_.has(Family::kLatentAttention) && config_.flag("use_mla", true))
+      read_latent_attention(config_, model_);
     read_experts();
     model_.ffn_hidden_size = config_.size("intermediate_size_mlp", model_.ffn_hidden_size);
     const LayerRun plain = plain_layer(model_);
