@@ -160,17 +160,30 @@ std::string generic_blocks_json(const std::vector<GenericBlock>& blocks) {
   return blocks.empty() ? "" : json.text();
 }
 
+bool GenericBlock::has_split() const {
+  return std::ranges::any_of(steps, [](const auto& one) { return one.split != SplitAxis::kWhole; });
+}
+
+bool GenericBlock::writes_attention() const {
+  return pair_flops > 0 && pair_saved_bytes > 0 && !masks_keys && steps.size() > 1 &&
+         std::ranges::none_of(steps, &BlockStep::heads);
+}
+
+bool GenericBlock::carries_state() const {
+  const auto is_scan = [](const auto& one) { return one.kind > BlockStep::Kind::kAttention; };
+  return (mixes_tokens && !masks_keys && !writes_attention()) ||
+         std::ranges::any_of(steps, is_scan);
+}
+
 std::string why_not_sharded(const GenericBlock& block, std::int64_t hidden_size, std::int64_t tp) {
   const auto is_uneven = [&](std::int64_t size) { return size % tp != 0; };
-  const bool has_split = std::ranges::any_of(
-      block.steps, [](const BlockStep& step) { return step.split != SplitAxis::kWhole; });
   for (const BlockStep& step : block.steps) {
     const std::string name =
         is_linear_step(step) ? fmt::format("{}", fmt::join(step.modules, " and ")) : "its core";
     // Every rank may hold a small module whole, such as a gate with one output for each head.
     const bool is_large = 4 * step.inputs * std::reduce(step.outputs.begin(), step.outputs.end()) >
                           hidden_size * hidden_size;
-    if (is_linear_step(step) ? is_large && step.split == SplitAxis::kWhole : !has_split)
+    if (is_linear_step(step) ? is_large && step.split == SplitAxis::kWhole : !block.has_split())
       return fmt::format("it gives no split for {}", name);
     if (is_uneven(step.split == SplitAxis::kColumns ? step.inputs : step.key_heads) ||
         (step.split == SplitAxis::kRows && std::ranges::any_of(step.outputs, is_uneven)))

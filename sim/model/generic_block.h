@@ -34,6 +34,13 @@ struct GenericBlock {
   double flops = 0, saved_bytes = 0, moved_bytes = 0;
   double pair_flops = 0, pair_saved_bytes = 0, pair_moved_bytes = 0;
   bool mixes_tokens = false, passes_tensors = false, masks_keys = false;
+
+  /// Returns whether tensor parallelism splits one of the linear modules.
+  bool has_split() const;
+  /// Returns whether the remainder computes and saves attention scores, as GPT-J's does.
+  bool writes_attention() const;
+  /// Returns whether a scan or a convolution carries a state from token to token.
+  bool carries_state() const;
 };
 
 FieldTable<BlockStep> block_step_fields();

@@ -23,11 +23,14 @@ bool sdpa_chooses(Query q) {
   return attends_with(q, AttentionApi::kSdpa) && q.cp == 1 && q.traits.flash_attention;
 }
 
+bool block_masks_keys(Query q) {
+  return std::ranges::any_of(q.layer.blocks,
+                             [&](const auto& name) { return q.model.block(name)->masks_keys; });
+}
+
 bool has_mask(Query q) {
   const std::int64_t span = std::max(q.layer.window, q.layer.chunk);
-  const auto masks = [&](const std::string& name) { return q.model.block(name)->masks_keys; };
-  return std::ranges::any_of(q.layer.blocks, masks) || q.has_documents || q.has_padding ||
-         (span > 0 && span <= q.seq_len);
+  return block_masks_keys(q) || q.has_documents || q.has_padding || (span > 0 && span <= q.seq_len);
 }
 
 /// Context parallelism drops masks, so it needs a sparse kernel, such as Axolotl's.
@@ -50,7 +53,8 @@ constexpr KernelRule kRules[] = {
     {kAttention, kCannotStart,
      [](Query q) {
        return q.traits.attn_implementation == AttentionApi::kFlash && q.model.causal &&
-              (q.layer.chunk > 0 || (q.model.has_sparse_attention() && q.cp == 1));
+              (q.layer.chunk > 0 || block_masks_keys(q) ||
+               (q.model.has_sparse_attention() && q.cp == 1));
      },
      "Transformers has no FlashAttention for chunked or sparse attention", "use SDPA",
      "Transformers 5.17, modeling_llama4.py and modeling_deepseek_v32.py"},

@@ -72,17 +72,14 @@ std::vector<LayerType> layer_types(const Model& model) {
   return types;
 }
 
-bool has_recurrent_mixer(const Model& model) {
-  // The scans and convolutions of generic blocks carry a state too.
+bool has_block(const Model& model, const std::function<bool(const GenericBlock&)>& holds) {
   const auto& text = composition_of(model).text_model;
-  if (const auto& blocks = text ? text->blocks : model.blocks;
-      blocks && std::ranges::any_of(*blocks, [](const GenericBlock& block) {
-        return (block.mixes_tokens && !block.masks_keys) ||
-               std::ranges::any_of(block.steps, [](const BlockStep& step) {
-                 return step.kind > BlockStep::Kind::kAttention;
-               });
-      }))
-    return true;
+  const auto& blocks = text ? text->blocks : model.blocks;
+  return blocks && std::ranges::any_of(*blocks, holds);
+}
+
+bool has_recurrent_mixer(const Model& model) {
+  if (has_block(model, &GenericBlock::carries_state)) return true;
   if (!model.composition)
     return std::ranges::any_of(model.layer_runs, is_recurrent, &LayerRun::mixer);
   return std::ranges::any_of(model.composition->layers,

@@ -86,6 +86,8 @@ struct LayerType {
 std::vector<LayerType> layer_types(const Model& model);
 /// Returns whether some layer of the model has gated DeltaNet, KDA or Mamba-2.
 bool has_recurrent_mixer(const Model& model);
+/// Returns whether `holds` is true for one of the generic blocks of the text model.
+bool has_block(const Model& model, const std::function<bool(const GenericBlock&)>& holds);
 
 /// The input shape of a language-model head. head_of() returns nullopt unless the model has a
 /// single loss, computed on logits over the same vocabulary as the model's input embedding.

@@ -69,7 +69,7 @@ std::int64_t suited_batch(std::int64_t usual_per_gpu, std::int64_t gpus, double 
 
 /// Returns the software with which the users of `model` usually train it.
 const char* usual_stack(const Model& model, bool is_fine_tuning) {
-  if (is_fine_tuning) return "transformers";
+  if (is_fine_tuning || has_block(model, &GenericBlock::writes_attention)) return "transformers";
   if (!counts_samples(model)) return "megatron-core";
   const bool has_transformer_layers = !composition_of(model).layers.empty();
   return has_transformer_layers ? "pytorch" : "pytorch-images";

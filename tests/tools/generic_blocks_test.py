@@ -56,6 +56,16 @@ class GenericBlocks(unittest.TestCase):
             self.assertEqual(done.returncode, 6, flags)
             self.assertIn(reason, " ".join(done.stderr.split()))
 
+    def test_traced_scores_need_the_default_attention_of_transformers(self) -> None:
+        linears = [step for step in ATTENTION["steps"] if "modules" in step]
+        written = generic(steps=linears, pair_flops=1024, pair_saved_bytes=32, mixes_tokens=True)
+        self.assertIn("transformers", stepcast("predict", written, "--gpus 1").stdout)
+        flash = "--gpus 1 --stack transformers --set stack.attn_implementation=flash_attention"
+        for model, code in (written, 6), (generic(masks_keys=True), 4):
+            done = stepcast("predict", model, flash)
+            self.assertEqual(done.returncode, code)
+            self.assertIn("FlashAttention", done.stderr)
+
     def test_the_remainder_widens_the_range_of_a_fused_stack(self) -> None:
         def shares(stack: str) -> list[float]:
             notes = self.predicted(generic(moved_bytes=500_000), f"--gpus 1 --stack {stack}")["coded_notes"]

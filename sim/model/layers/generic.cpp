@@ -137,10 +137,9 @@ class GenericOperators {
   }
 
   TensorId add_remainder(TensorId stream, TensorId last) {
-    const bool is_split = std::ranges::any_of(
-        block_.steps, [](const BlockStep& step) { return step.split != SplitAxis::kWhole; });
-    const std::int64_t rows =
-        is_split ? std::max<std::int64_t>(shape_.tokens() / shape_.tp, 1) : shape_.local_tokens();
+    const std::int64_t rows = block_.has_split()
+                                  ? std::max<std::int64_t>(shape_.tokens() / shape_.tp, 1)
+                                  : shape_.local_tokens();
     const auto total = [&](double of_token, double of_pair) {
       return static_cast<double>(rows) * (of_token + of_pair * static_cast<double>(shape_.seq_len));
     };

@@ -1,5 +1,7 @@
 #include "sim/plan/rules/exclusions.h"
 
+#include <functional>
+
 #include "sim/model/composition.h"
 #include "sim/model/parts.h"
 #include "sim/model/tasks.h"
@@ -23,7 +25,7 @@ bool any_layer(const Usage& u, Holds holds) {
   });
 }
 
-bool any_block(const Usage& u, bool (*holds)(const GenericBlock&)) {
+bool any_block(const Usage& u, const std::function<bool(const GenericBlock&)>& holds) {
   return any_layer(u, [&](const LayerType& layer, std::int64_t) {
     return std::ranges::any_of(layer.kind.blocks, [&](const std::string& name) {
       return holds(*layer.model.block(name));
@@ -276,22 +278,19 @@ constexpr Feature kBlockMixesTokens{
       });
     }};
 constexpr Feature kBlockPassesTensors{
-    "a generic block that passes tensors between layers", "model.blocks", [](const Usage& u) {
-      return any_block(u, [](const GenericBlock& block) { return block.passes_tensors; });
-    }};
-constexpr Feature kBlockMasksKeys{
-    "a generic block's sparse attention over more than 8,192 tokens", "model.blocks",
-    [](const Usage& u) {
-      return u.training.seq_len > 8192 &&
-             any_block(u, [](const GenericBlock& block) { return block.masks_keys; });
-    }};
+    "a generic block that passes tensors between layers", "model.blocks",
+    [](const Usage& u) { return any_block(u, &GenericBlock::passes_tensors); }};
+constexpr Feature kBlockMasksKeys{"a generic block's sparse attention over more than 8,192 tokens",
+                                  "model.blocks", [](const Usage& u) {
+                                    return u.training.seq_len > 8192 &&
+                                           any_block(u, &GenericBlock::masks_keys);
+                                  }};
 constexpr Feature kBlockWritesAttention{
-    "a generic block whose attention is written in Python", "model.blocks", [](const Usage& u) {
-      return any_block(u, [](const GenericBlock& block) {
-        return block.pair_flops > 0 && block.pair_saved_bytes > 0 && !block.masks_keys &&
-               std::ranges::none_of(block.steps, &BlockStep::heads) && block.steps.size() > 1;
-      });
-    }};
+    "a generic block whose attention is written in Python", "model.blocks",
+    [](const Usage& u) { return any_block(u, &GenericBlock::writes_attention); }};
+constexpr Feature kFlashAttention{
+    "FlashAttention", "stack.attn_implementation",
+    [](const Usage& u) { return u.traits.attn_implementation == AttentionApi::kFlash; }};
 constexpr Feature kNativeAttention{
     "a stack with its own attention", "stack.attn_implementation",
     [](const Usage& u) { return u.traits.attn_implementation == AttentionApi::kNative; }};
@@ -538,11 +537,11 @@ constexpr Exclusion kExclusions[] = {
      kUnsupported,
      "it needs the block's real operators",
      "use recompute \"full\" and tp_overlap \"bulk\""},
-    {{&kNativeAttention},
-     {&kBlockWritesAttention},
+    {{&kBlockWritesAttention},
+     {&kNativeAttention, &kFlashAttention},
      kUnsupported,
      "its trace stores all scores, which a fused kernel does not",
-     "use the stack transformers"},
+     "use the stack transformers with its default attention"},
     {{&kNativeAttention},
      {&kBlockMasksKeys},
      kUnsupported,

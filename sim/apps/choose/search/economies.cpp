@@ -30,9 +30,8 @@ bool remove_padding(Scenario& scenario) {
   Training& training = scenario.training;
   if (!has_lengths(training) || !training.lengths->pads() || is_dpo(training) ||
       embeds_images(scenario.model) || has_recurrent_mixer(scenario.model) ||
-      (scenario.model.blocks &&
-       std::ranges::any_of(*scenario.model.blocks, &GenericBlock::mixes_tokens)) ||
-      size_of(training.precision) > 2 || scenario.topology.device.peak_bf16 == FlopsPerSec{})
+      has_block(scenario.model, &GenericBlock::mixes_tokens) || size_of(training.precision) > 2 ||
+      scenario.topology.device.peak_bf16 == FlopsPerSec{})
     return false;
   SequenceLengths lengths = *training.lengths;
   lengths.batching = Batching::kPaddingFree;
