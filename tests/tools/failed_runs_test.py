@@ -140,6 +140,10 @@ class StatedCauses(Case):
         self.write("run.log", "".join(ahead[:-1] + late[:1] + ahead[-1:] + late[1:2]))
         self.assertEqual(self.first_cause("run.log"), "evaluation")
 
+    def test_any_exception_ends_its_traceback(self) -> None:
+        self.write("run.log", traceback("from_pretrained", error="StopIteration\n") + traceback("train", "backward"))
+        self.assertEqual(self.first_cause("run.log"), "backward")
+
     def test_an_earlier_traceback_gives_no_phase(self) -> None:
         self.write("run.log", traceback("from_pretrained", error="OSError: busy\n") +
                    loop_log(30 * [self.time]) + traceback("train", "forward"))

@@ -9,7 +9,7 @@ namespace stepcast {
 
 /// The keys under which a config.json describes its encoders, separated by spaces.
 inline constexpr std::string_view kTowerKeys =
-    "vision_config img_processor embd_layer visual audio_config speech_config";
+    "vision_config img_processor visual audio_config speech_config";
 
 /// Returns the model_type of the text model inside the multimodal family `wrapper`, for configs
 /// that do not specify it. Returns an empty string if `wrapper` is not a known multimodal family.

@@ -112,14 +112,15 @@ void KnownMessages::add(std::string_view text, std::int64_t line, bool has_metri
       add_frame(name.substr(name.rfind('.') + 1), line);
     }
   if (has_metrics) return;
-  // Ranks interleave their tracebacks, so those that begin before the next error count as one.
-  const bool is_open = !tracebacks_.empty() && !tracebacks_.back().has_error &&
-                       line <= tracebacks_.back().frames.last + kNearbyLines;
-  if (is_open) {
-    tracebacks_.back().has_error = text.contains("Error:") || text.contains("Exception:");
-  } else if (text_after(text, "(most recent call last)")) {
+  // Ranks interleave their tracebacks, so those that begin before an exception count as one. Of the
+  // lines after a heading, only the exception is not indented.
+  const bool is_open = !tracebacks_.empty() && tracebacks_.back().margin != std::string_view::npos;
+  if (!text_after(text, "(most recent call last)")) {
+    if (is_open && text.find(' ', tracebacks_.back().margin) != tracebacks_.back().margin)
+      tracebacks_.back().margin = std::string_view::npos;
+  } else if (!is_open || line > tracebacks_.back().frames.last + kNearbyLines) {
     if (tracebacks_.size() == kMaxTracebacks) tracebacks_.pop_front();
-    tracebacks_.push_back({.frames = {line, line}});
+    tracebacks_.push_back({.frames = {line, line}, .margin = text.find("Traceback")});
   }
   for (const MessageRow& row : message_rows())
     for (const std::string_view phrase : {row.phrase, row.unless})

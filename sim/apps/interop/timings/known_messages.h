@@ -32,7 +32,7 @@ class KnownMessages {
     Lines frames;
     std::optional<StatedCause> phase = {};  ///< of the frame that comes first in the table
     std::size_t row = SIZE_MAX;
-    bool has_error = false;  ///< whether the line of its exception has followed
+    std::size_t margin = 0;  ///< the column of its heading, or npos after its exception
   };
 
   void add_frame(std::string_view function, std::int64_t line);
