@@ -89,6 +89,14 @@ TEST(MoeFrameworks, FusedDispatchSendsEveryRowButWaitsLess) {
   EXPECT_LT(predict(fused).report.step_time, predict(plain).report.step_time);
 }
 
+TEST(MoeFrameworks, FusedDispatchStaysWithinAnNvlinkDomain) {
+  const Scenario fused = two_moe_layers(with_experts("fused_dispatch"), R"("ep": 8)");
+  Plan wide = fused.plan;
+  wide.experts.ranks = 16;
+  EXPECT_TRUE(plan_problems(fused, fused.plan).empty());
+  EXPECT_EQ(plan_problems(fused, wide).at(0).path, "plan.ep");
+}
+
 // Each of 4,096 x 8 rows saves its input, the gate and the value, and their product, in bf16.
 TEST(MoeFrameworks, ACapacityPerRankIsSavedWhole) {
   const auto peak = [](const std::string& capacity) {

@@ -114,6 +114,12 @@ class PlanCheck {
         add("stack.attn_implementation",
             "= flash_attention cannot start: " + std::string(rule->text) + " (" +
                 std::string(rule->source) + "); " + std::string(rule->fix));
+    if (traits_.expert_kernel == ExpertKernel::kFusedDispatch &&
+        plan_.experts.ranks > topology_.node.gpus)
+      add("plan.ep", "= " + text(plan_.experts.ranks) + " must be at most the " +
+                         text(topology_.node.gpus) +
+                         " GPUs of an NVLink domain, since fused_dispatch sends only over NVLink; "
+                         "lower it, or set stack.experts to another kernel");
     if (traits_.attn_implementation != AttentionApi::kFlash) return;
     const std::int64_t capability = find_generation(topology_.device.generation).lowest_capability;
     if (capability > 0 && capability < 80)
