@@ -361,6 +361,25 @@ TEST(HuggingFaceConfig, WarnsOfAClassifierAndOfAnIgnoredLayerCount) {
       read(four_layers("nemotron_h", R"(, "hybrid_override_pattern": "M-*")")).warnings.size(), 1U);
 }
 
+TEST(HuggingFaceConfig, TheNameOfAClassShowsWhetherItHasLogits) {
+  const auto warnings = [](const std::string& name) {
+    return read(four_layers("llama", R"(, "architectures": [")" + name + "\"]")).warnings.size();
+  };
+  for (const char* name : {"MistralModel", "InternLM2ForRewardModel"})
+    EXPECT_EQ(warnings(name), 1U) << name;
+  for (const char* name : {"LlamaForCausalLM", "GPT2LMHeadCustomModel", "ChatGLMModel"})
+    EXPECT_EQ(warnings(name), 0U) << name;
+}
+
+TEST(HuggingFaceConfig, DeepSeekVl2HasPlainAttentionWithoutMla) {
+  const Model model = read(
+      four_layers("deepseek_v2", R"(, "use_mla": false, "kv_lora_rank": null, "qk_rope_head_dim": 0,
+      "num_experts_per_tok": 2)"));
+  EXPECT_FALSE(model.latent_attention.is_used());
+  for (const Problem& warning : model.warnings)
+    EXPECT_FALSE(warning.message.contains("qk_rope_head_dim")) << warning.message;
+}
+
 TEST(HuggingFaceConfig, WarnsOfBiasesThatTheCheckpointLacks) {
   EXPECT_EQ(read(four_layers("gpt_oss", R"(, "attention_bias": false)")).warnings.at(0).path,
             "attention_bias");

@@ -62,7 +62,7 @@ constexpr std::string_view kInertKeys =
     "*_dropout_prob dropout *_rope_theta *_token_ids *suppress_tokens task_specific_params "
     "gradient_checkpointing use_flash_attn max_sequence_length initial_context_length "
     "moe_renormalize use_grouped_topk swiglu_limit *_dtype ignore_index comment "
-    "pad_vocab_size_multiple";
+    "pad_vocab_size_multiple embd_layer";
 
 /// Keys that are ignored without a warning for the model families in families.cpp, where they do
 /// not affect the model's size. For any other family they count as unknown keys, because its code

@@ -328,7 +328,7 @@ Model read_huggingface_model(const JsonValue& whole, Fields& fields, Problems& p
   HuggingFaceConfig top(outer, "");
   const bool lacks_logits = has_class(top, "*Classification *QuestionAnswering") ||
                             (model.causal && !is_nested && has_class(top, "*Model") &&
-                             !has_class(top, "*LMHeadModel *LMModel"));
+                             !has_class(top, "*LMHead* *LMModel ChatGLM*"));
   if (lacks_logits)
     model.warnings.push_back(
         {.path = "architectures",

@@ -35,6 +35,9 @@ class LayerReader {
   void read() {
     if (family_.has(Family::kLatentAttention) && config_.flag("use_mla", true))
       read_latent_attention(config_, model_);
+    else if (family_.has(Family::kLatentAttention))
+      for (const char* key : {"qk_nope_head_dim", "qk_rope_head_dim", "v_head_dim"})
+        config_.mark_read(key);
     read_experts();
     model_.ffn_hidden_size = config_.size("intermediate_size_mlp", model_.ffn_hidden_size);
     const LayerRun plain = plain_layer(model_);

@@ -53,7 +53,7 @@ constexpr FieldFlag kQuestionFlags[] = {
      "models"},
     {"--topology,--cluster", "topology",
      "a GPU such as h100 or 2x4090, a shipped cluster or a file", "topologies"},
-    {"--stack", "stack", "the software (default: megatron-core; to fine-tune, transformers)",
+    {"--stack", "stack", "the software (usually megatron-core; to fine-tune, transformers)",
      "stacks"},
     {"--global-batch-size", "training.global_batch_size",
      "sequences per step (default: by --tokens, or a few per GPU)", "", nullptr, sequence_count},
