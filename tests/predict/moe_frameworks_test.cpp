@@ -95,6 +95,9 @@ TEST(MoeFrameworks, FusedDispatchStaysWithinAnNvlinkDomain) {
   wide.experts.ranks = 16;
   EXPECT_TRUE(plan_problems(fused, fused.plan).empty());
   EXPECT_EQ(plan_problems(fused, wide).at(0).path, "plan.ep");
+  Plan sharded = fused.plan;
+  sharded.experts.tensor_ranks = 2;
+  EXPECT_TRUE(std::ranges::contains(plan_problems(fused, sharded), "plan.ep", &Problem::path));
 }
 
 // Each of 4,096 x 8 rows saves its input, the gate and the value, and their product, in bf16.
