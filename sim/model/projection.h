@@ -40,6 +40,8 @@ struct Projection {
   /// After a "|" come the names of other frameworks and families, and after a second one those that
   /// count only if a model lists them. If this is empty, the usual modules of `kind` apply.
   std::string names = {};
+  /// The matrix holds further rows of an earlier matrix's module, so both share LoRA's matrix A.
+  bool continues_module = false;
 };
 
 }  // namespace stepcast

@@ -220,7 +220,8 @@ std::int64_t adapter_parameters(const Adapters& adapters, const OperatorGraph& g
   std::int64_t sum = 0;
   for (const LinearModule& module : adapted_modules(adapters, graph, op)) {
     const WeightShape& matrix = graph.weights[op.weights.front()].shape;
-    sum += matrix.matrices * adapters.rank * (matrix.columns + module.count);
+    const std::int64_t inputs = op.projection.continues_module ? 0 : matrix.columns;
+    sum += matrix.matrices * adapters.rank * (inputs + module.count);
   }
   return sum;
 }

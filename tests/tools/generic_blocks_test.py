@@ -85,6 +85,11 @@ class GenericBlocks(unittest.TestCase):
         self.assertEqual(self.predicted(renamed, "--gpus 1 --lora --lora-target-modules w_in")["trainable_parameters"],
                          4 * 16 * (2048 + 2 * 8192))
 
+    def test_sparse_attention_has_one_adapter_on_kv_b_proj(self) -> None:
+        # Each of 78 layers projects 512 features to 64 heads of 192 + 256.
+        answer = self.predicted("glm-5.2", "--gpus 1 --lora --lora-target-modules kv_b_proj")
+        self.assertEqual(answer["trainable_parameters"], 78 * 16 * (512 + 64 * (192 + 256)))
+
     def test_the_names_of_dense_modules_select_no_experts(self) -> None:
         flags = "--gpus 1 --lora --lora-target-modules q_proj,k_proj,v_proj,out_proj,in_proj,w1,w2,w3"
         self.assertEqual(self.predicted("lfm2.5-8b-a1b", flags)["trainable_parameters"], 5_701_632)  # PEFT 0.18.1

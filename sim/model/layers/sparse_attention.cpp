@@ -139,8 +139,7 @@ class SparseAttention {
   }
 
   /// Projects `in` features of each head to `out` features with a per-head matrix. Another `passed`
-  /// features per head are copied unchanged. Both halves of kv_b_proj get an adapter, so its matrix
-  /// A counts twice.
+  /// features per head are copied unchanged. Only the first half of kv_b_proj passes any.
   TensorId by_head(const std::string& name, TensorId input, std::int64_t in, std::int64_t out,
                    std::int64_t passed) {
     return add_head_linear(graph_, {.name = name,
@@ -150,7 +149,8 @@ class SparseAttention {
                                     .outputs = out,
                                     .passed = passed,
                                     .columns = latent_.key_value_rank,
-                                    .names = "kv_b_proj | linear_kv_up_proj"});
+                                    .names = "kv_b_proj | linear_kv_up_proj",
+                                    .continues_module = passed == 0});
   }
 
   GraphBuilder& graph_;

@@ -146,7 +146,9 @@ TensorId add_head_linear(GraphBuilder& graph, const HeadLinear& layer) {
   using enum KernelKind;
   Operator op{
       .name = name, .inputs = {input}, .outputs = {output}, .saved = {input}, .weights = {weight}};
-  op.projection = {.kind = Projection::Kind::kByHead, .names = layer.names};
+  op.projection = {.kind = Projection::Kind::kByHead,
+                   .names = layer.names,
+                   .continues_module = layer.continues_module};
   op.forward = {kernel_call(graph, kBatchedGemmForward, {tokens, out, in, heads},
                             {value(input, x), graph.held(weight), value(output, y)})};
   op.backward = {

@@ -25,7 +25,8 @@ struct HeadLinear {
   std::int64_t passed = 0;               ///< additional features per head that are copied unchanged
   /// The number of columns in the stored weight matrix, which equals either `inputs` or `outputs`.
   std::int64_t columns = 0;
-  std::string names = {};  ///< Projection::names
+  std::string names = {};         ///< Projection::names
+  bool continues_module = false;  ///< Projection::continues_module
 };
 
 TensorId add_head_linear(GraphBuilder& graph, const HeadLinear& layer);
