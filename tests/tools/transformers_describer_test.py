@@ -138,6 +138,9 @@ class Describer(unittest.TestCase):
             again = stepcast("import", "auto", "config.json", cwd=folder, env=environment)
             self.assertEqual((first.returncode, again.stdout), (0, first.stdout), first.stderr)
             self.assertNotIn("not modeled", first.stderr)
+            export = stepcast("export", "launch", "--model", "config.json", "--topology", "h100", "--gpus", "1",
+                              "--stack", "transformers", "-o", "run.sh", cwd=folder, env=environment)
+            self.assertEqual(export.returncode, 0, export.stderr)
             self.assertFalse((folder / "ran").exists())
 
 

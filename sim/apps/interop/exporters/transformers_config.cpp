@@ -8,6 +8,7 @@
 #include "sim/base/fields/field_spec.h"
 #include "sim/base/plain_text.h"
 #include "sim/frameworks/framework_check.h"
+#include "sim/model/huggingface/describer.h"
 #include "sim/model/huggingface/families.h"
 #include "sim/model/huggingface/huggingface.h"
 #include "sim/model/operators.h"
@@ -308,23 +309,29 @@ std::string transformers_config(const Scenario& scenario, const std::string& own
   if (!own_config.empty()) {
     const auto document = parse_json(own_config, "config.json");
     const JsonValue own = document.root();
-    // Reuse the user's config only if it is text-only and needs no remote code (auto_map).
-    // AutoModelForCausalLM cannot build every multimodal config.
-    if (own.member("model_type") && !own.member("auto_map") &&
-        text_part(own).path() == own.path() && describes_model(own, scenario)) {
+    // Reuse the user's config only if it is text-only and needs no remote code, which the describer
+    // can tell. AutoModelForCausalLM cannot build every multimodal config.
+    const auto type = own.member("model_type").transform(json_or_text);
+    const auto is_built_in = [&] {
+      return !own.member("auto_map") ||
+             (!family_named(*type) && !describe_config(own).member("error"));
+    };
+    if (type && text_part(own).path() == own.path() && describes_model(own, scenario) &&
+        is_built_in()) {
       JsonWriter json;
       copy_json(json, own);
       return json.text();
     }
   }
   const ConfigValues values = config_values(scenario);
-  Problem problem{.file = scenario.file,
-                  .path = "model",
-                  .message =
-                      ": stepcast knows no model_type of Transformers with these layers; give the "
-                      "model as a text-only config.json without auto_map, or name its weights with "
-                      "--checkpoint",
-                  .unsupported = true};
+  Problem problem{
+      .file = scenario.file,
+      .path = "model",
+      .message =
+          ": stepcast knows no model_type of Transformers with these layers; give the "
+          "model as a text-only config.json of a built-in class, or name its weights with "
+          "--checkpoint",
+      .unsupported = true};
   for (const ConfigClass& type : classes_to_try(scenario)) {
     std::string text = config_text(type, values, scenario.model);
     const JsonValue config = parse_json(text, "config.json").root();
