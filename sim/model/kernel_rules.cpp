@@ -132,6 +132,13 @@ constexpr KernelRule kRules[] = {
      "use another release of PyTorch",
      "pytorch/pytorch issue 174051",
      {{Package::kTorch, {2, 9}, {2, 10}}}},
+    {kStreams, kUnfused,
+     [](Query q) {
+       return q.traits.attn_implementation != AttentionApi::kNative &&
+              q.model.residual_streams > 1 && q.model.stream_weights;
+     },
+     "hyper-connections in plain PyTorch, which saves two fp32 copies of the streams",
+     "Transformers has no fused kernel for them", "Transformers 5.17, modeling_deepseek_v4.py"},
     {kExperts, kUnfused,
      [](Query q) {
        return q.traits.attn_implementation != AttentionApi::kNative && q.model.experts.are_used() &&

@@ -13,7 +13,14 @@
 namespace stepcast {
 
 /// The part of a layer whose kernel a rule chooses.
-enum class KernelSite : std::uint8_t { kAttention, kScan, kConvolution, kPatches, kExperts };
+enum class KernelSite : std::uint8_t {
+  kAttention,
+  kScan,
+  kConvolution,
+  kPatches,
+  kExperts,
+  kStreams
+};
 
 enum class KernelForm : std::uint8_t {
   kEfficient,  ///< SDPA's memory-efficient kernel, on repeated keys and values

@@ -42,7 +42,7 @@ std::vector<const KernelRule*> job_kernel_rules(const Model& model,
   for (const LayerType& layer : layers) {
     KernelQuery query = kernel_query(layer, plan, training, traits);
     query.has_frames = tower_has_frames(model);
-    for (const KernelSite site : {kAttention, kScan, kConvolution, kPatches, kExperts})
+    for (const KernelSite site : {kAttention, kScan, kConvolution, kPatches, kExperts, kStreams})
       if (const KernelRule* const rule = kernel_rule(site, query);
           rule != nullptr && std::ranges::count(rules, rule) == 0)
         rules.push_back(rule);

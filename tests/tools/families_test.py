@@ -21,7 +21,7 @@ KNOWN = {
     "pythia-6.9b-lora": {"time": 0.18}, "mixtral-8x7b-lora": {"time": 0.16}, "gpt-oss-20b-lora": {"time": 0.13},
     "llama4-scout": {"time": 0.13, "memory": 0.06}, "qwen3.5-9b": {"time": 0.11}, "qwen3.5-9b-lora": {"time": 0.12},
     "kimi-linear-48b-a3b-lora": {"time": 0.11},
-    "deepseek-v4-flash": {"time": 0.14}, "clip-vit-large-14": {"time": 0.16, "memory": 0.08},
+    "clip-vit-large-14": {"time": 0.16, "memory": 0.08},
     "whisper-large-v3": {"time": 0.13}, "vgg-16": {"time": 0.11}, "resnext-50-32x4d": {"time": 0.18},
     "efficientnet-b0": {"time": 0.14},
 }

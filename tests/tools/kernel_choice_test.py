@@ -59,6 +59,11 @@ class KernelChoice(unittest.TestCase):
                      "dependencies:\n  - pip:\n      - mpmath==1.3.0\n      - torch==2.11.0\n"):
             self.assertIn("install flash-linear-attention", self.imported(text)[1])
 
+    def test_deepseek_v4_runs_eagerly_under_transformers(self) -> None:
+        text = self.stepcast("predict", job({"like": "deepseek-v4-flash", "num_layers": 4}, 1024), "--ignore-memory")
+        for kernel in "eager attention over all keys", "hyper-connections in plain PyTorch":
+            self.assertIn(kernel, " ".join(text.stdout.split()))
+
     def test_flash_attention_needs_ampere(self) -> None:
         flash = job({"like": "llama3.2-1b", "num_layers": 2}, 512, attn_implementation="flash_attention")
         refusal = self.stepcast("predict", flash, "--topology", "t4", "--precision", "fp16", code=4)

@@ -1,7 +1,7 @@
 // Builds the operators of hyper-connections, which mix several residual streams (see
 // hyper_connections.h). Each weighted sum of streams is modeled as a fused kernel that reads or
-// writes each operand once. This kernel can be simulated, but not executed. The time of the
-// Sinkhorn iterations, which normalize each token's 4 x 4 mixing matrix, is ignored.
+// writes each operand once. This kernel can be simulated, but not executed. A fused
+// stack spends no time on the Sinkhorn iterations, which normalize each token's mixing matrix.
 #include "sim/model/layers/hyper_connections.h"
 
 #include <cstdint>
@@ -47,6 +47,28 @@ TensorId add_weighted_sum(GraphBuilder& graph, const std::string& name,
   return output;
 }
 
+/// Adds what eager PyTorch needs beyond the fused kernels, and returns the normalized streams.
+/// Transformers' DeepseekV4HyperConnection casts, normalizes and weights the streams in fp32, which
+/// moves 40 more bytes per element and saves 8. Its 20 Sinkhorn iterations launch 6 kernels each.
+TensorId add_eager_norm(GraphBuilder& graph, const std::string& name, TensorId streams) {
+  constexpr std::int64_t kMovedBytes = 40, kSavedBytes = 8, kKernels = 20 * 6 + 20;
+  const std::int64_t width = size_of(graph.shape().storage());
+  const Layout all = Layout::dense(1, graph.size_of(streams).value() / width);
+  const Layout rest = Layout::dense(1, all.elements() * (kSavedBytes / width - 1));
+  const TensorId output = graph.activation(name, all.elements());
+  const TensorId copies = graph.activation(name + ".fp32", rest.elements());
+  const std::int64_t copied = all.elements() * kMovedBytes / (2 * width);
+  Operator op{.name = name, .inputs = {streams}, .outputs = {output, copies}, .saved = {copies}};
+  op.forward = {
+      graph.streaming(KernelKind::kCopy, copied, 0,
+                      {value(streams, all), value(output, all), absent(), value(copies, rest)})};
+  op.backward = {graph.streaming(KernelKind::kCopy, 2 * copied, 0,
+                                 {gradient(output, all), gradient(streams, all)})};
+  op.calls = kKernels;
+  graph.add(std::move(op));
+  return output;
+}
+
 /// Adds the operators that compute the input of an attention or MLP block as a weighted sum of the
 /// residual `streams`. A linear layer produces the mixing weights. `weights` is their number per
 /// token, and `scales` is the number of learned factors that scale them.
@@ -56,8 +78,11 @@ Branch add_input_of_block(GraphBuilder& graph, const std::string& name, TensorId
   if (!model.stream_weights)
     return {.streams = streams, .input = add_weighted_sum(graph, name + ".collapse", {streams}, 1)};
   graph.local_vector(name + ".scale", scales, Initial::kOnes);
+  const TensorId normed = graph.kernel_form(KernelSite::kStreams)
+                              ? add_eager_norm(graph, name + ".norm", streams)
+                              : streams;
   const TensorId mix = graph.linear({.name = name + ".mix",
-                                     .input = streams,
+                                     .input = normed,
                                      .rows = graph.shape().local_tokens(),
                                      .inputs = model.residual_streams * model.hidden_size,
                                      .outputs = weights,

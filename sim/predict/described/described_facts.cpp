@@ -103,7 +103,8 @@ AssumedSetting assumed_attention(const Scenario& scenario) {
   const Traits& traits = scenario.traits;
   if (!traits.flash_attention && !traits.efficient_attention)
     return {"eager attention, which saves its scores", "SDPA: stack.attention=cudnn or efficient"};
-  if (scenario.model.attention_sinks && traits.attn_implementation == AttentionApi::kSdpa)
+  if (scenario.model.attention_sinks && traits.attn_implementation == AttentionApi::kSdpa &&
+      !scenario.model.grouped_output.is_used())
     return {"FlexAttention, since SDPA has no sinks",
             "Transformers' default: stack.attention=unfused"};
   AssumedSetting setting = slow_kernels(scenario, {KernelSite::kAttention});
@@ -187,7 +188,8 @@ void add_memory_assumptions(const Scenario& scenario, WorkloadFacts& facts) {
       {"loss", assumed_loss(scenario)},
       {"attention", assumed_attention(scenario)},
       {"linear_attention", assumed_linear_attention(scenario)},
-      {"kernels", slow_kernels(scenario, {KernelSite::kPatches, KernelSite::kExperts})},
+      {"kernels",
+       slow_kernels(scenario, {KernelSite::kPatches, KernelSite::kExperts, KernelSite::kStreams})},
       {"experts", assumed_experts(scenario)},
       {"accumulation", assumed_accumulation(scenario)},
       {"allocator", assumed_allocator(scenario)}};
