@@ -137,7 +137,7 @@ constexpr KernelRule kRules[] = {
        return q.traits.attn_implementation != AttentionApi::kNative &&
               q.model.residual_streams > 1 && q.model.stream_weights;
      },
-     "hyper-connections in plain PyTorch, which saves two fp32 copies of the streams",
+     "hyper-connections in plain PyTorch, which saves the streams in fp32",
      "Transformers has no fused kernel for them", "Transformers 5.17, modeling_deepseek_v4.py"},
     {kExperts, kUnfused,
      [](Query q) {

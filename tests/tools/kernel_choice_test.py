@@ -64,6 +64,11 @@ class KernelChoice(unittest.TestCase):
         for kernel in "eager attention over all keys", "hyper-connections in plain PyTorch":
             self.assertIn(kernel, " ".join(text.stdout.split()))
 
+    def test_the_script_of_deepseek_v4_selects_eager_attention(self) -> None:
+        self.stepcast("export", "launch", *"--model deepseek-v4-flash --topology h200 --gpus 64 --fsdp --mbs 1 --lora "
+                      "--checkpoint deepseek-ai/DeepSeek-V4-Flash -o run.sh".split())
+        self.assertIn('"attn_implementation": "eager"', (self.folder / "run.sh").read_text())
+
     def test_flash_attention_needs_ampere(self) -> None:
         flash = job({"like": "llama3.2-1b", "num_layers": 2}, 512, attn_implementation="flash_attention")
         refusal = self.stepcast("predict", flash, "--topology", "t4", "--precision", "fp16", code=4)

@@ -114,15 +114,14 @@ class PlanCheck {
         add("stack.attn_implementation",
             "= flash_attention cannot start: " + std::string(rule->text) + " (" +
                 std::string(rule->source) + "); " + std::string(rule->fix));
-    const ExpertPlan& experts = plan_.experts;
-    const std::int64_t span =
-        experts.ranks * (experts.tensor_ranks > 0 ? experts.tensor_ranks : plan_.tp);
-    if (traits_.expert_kernel == ExpertKernel::kFusedDispatch && experts.ranks > 1 &&
-        span > topology_.node.gpus)
-      add("plan.ep", "= " + text(experts.ranks) + " spans " + text(span) +
-                         " GPUs, but fused_dispatch sends only within an NVLink domain of " +
-                         text(topology_.node.gpus) +
-                         "; lower it, or set stack.experts to another kernel");
+    if (const ExpertPlan& experts = plan_.experts;
+        traits_.expert_kernel == ExpertKernel::kFusedDispatch && experts.ranks > 1 &&
+        (experts.ranks > topology_.node.gpus ||
+         (experts.tensor_ranks > 0 ? experts.tensor_ranks : plan_.tp) > 1))
+      add("plan.ep",
+          "= " + text(experts.ranks) + " with fused_dispatch needs etp = 1, and at most the " +
+              text(topology_.node.gpus) +
+              " GPUs of an NVLink domain; change them, or set stack.experts to another kernel");
     if (traits_.attn_implementation != AttentionApi::kFlash) return;
     const std::int64_t capability = find_generation(topology_.device.generation).lowest_capability;
     if (capability > 0 && capability < 80)

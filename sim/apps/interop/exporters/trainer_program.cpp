@@ -362,9 +362,11 @@ std::string trainer_attention(const Scenario& scenario) {
     api = AttentionApi::kFlash;
   for (const LayerType& layer : layer_types(model))
     api = kernel_query(layer, scenario.plan, scenario.training, traits).attention();
-  // SDPA has no sinks, and only eager attention has ALiBi. CPUs have no other fused backward pass.
+  // SDPA has no sinks, and only eager attention has ALiBi or DeepSeek-V4's compression. CPUs have
+  // no other fused backward pass.
   const bool is_sdpa = api == AttentionApi::kSdpa || runs_on_cpus(scenario);
-  if (model.position_embedding == PositionEmbedding::kAlibi || (model.attention_sinks && is_sdpa))
+  if (model.position_embedding == PositionEmbedding::kAlibi || model.grouped_output.is_used() ||
+      (model.attention_sinks && is_sdpa))
     return "eager";
   if (!traits.flash_attention)
     return traits.efficient_attention && !model.attention_sinks ? "sdpa" : "eager";

@@ -324,17 +324,18 @@ std::string transformers_config(const Scenario& scenario, const std::string& own
     }
   }
   const ConfigValues values = config_values(scenario);
-  Problem problem{
-      .file = scenario.file,
-      .path = "model",
-      .message =
-          ": stepcast knows no model_type of Transformers with these layers; give the "
-          "model as a text-only config.json of a built-in class, or name its weights with "
-          "--checkpoint",
-      .unsupported = true};
+  Problem problem{.file = scenario.file,
+                  .path = "model",
+                  .message =
+                      ": stepcast knows no model_type of Transformers with these layers; give the "
+                      "model as a text-only config.json without auto_map, or name its weights with "
+                      "--checkpoint",
+                  .unsupported = true};
   for (const ConfigClass& type : classes_to_try(scenario)) {
     std::string text = config_text(type, values, scenario.model);
-    const JsonValue config = parse_json(text, "config.json").root();
+    // With this key, a class that the built-in reader rejects does not start the describer.
+    const JsonValue config =
+        parse_json(R"({"auto_map": null,)" + text.substr(1), "config.json").root();
     if (!describes_model(config, scenario)) continue;
     if (has_adapted_modules(config, scenario)) return text;
     problem.path = "training.adapters";
