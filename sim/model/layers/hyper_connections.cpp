@@ -49,11 +49,9 @@ TensorId add_weighted_sum(GraphBuilder& graph, const std::string& name,
 
 /// Adds what eager PyTorch needs beyond the fused kernels, and returns the normalized streams.
 /// Transformers' DeepseekV4HyperConnection casts, normalizes and weights the streams in fp32, which
-/// moves 40 more bytes per element in 20 kernels, and saves the cast. Each of 20 Sinkhorn
-/// iterations launches 6 more kernels.
-TensorId add_eager_norm(GraphBuilder& graph, const std::string& name, TensorId streams,
-                        bool has_sinkhorn) {
-  constexpr std::int64_t kMovedBytes = 40, kKernels = 20, kSinkhornKernels = 20 * 6;
+/// moves 40 more bytes per element in 20 kernels, and saves the cast.
+TensorId add_eager_norm(GraphBuilder& graph, const std::string& name, TensorId streams) {
+  constexpr std::int64_t kMovedBytes = 40, kKernels = 20;
   const std::int64_t width = size_of(graph.shape().storage());
   const Layout all = Layout::dense(1, graph.size_of(streams).value() / width);
   const Layout rest = Layout::dense(1, all.elements() * size_of(Dtype::kFp32) / width);
@@ -66,7 +64,7 @@ TensorId add_eager_norm(GraphBuilder& graph, const std::string& name, TensorId s
                       {value(streams, all), value(output, all), absent(), value(copies, rest)})};
   op.backward = {graph.streaming(KernelKind::kCopy, 2 * copied, 0,
                                  {gradient(output, all), gradient(streams, all)})};
-  op.calls = kKernels + (has_sinkhorn ? kSinkhornKernels : 0);
+  op.calls = kKernels;
   graph.add(std::move(op));
   return output;
 }
@@ -80,10 +78,9 @@ Branch add_input_of_block(GraphBuilder& graph, const std::string& name, TensorId
   if (!model.stream_weights)
     return {.streams = streams, .input = add_weighted_sum(graph, name + ".collapse", {streams}, 1)};
   graph.local_vector(name + ".scale", scales, Initial::kOnes);
-  const TensorId normed =
-      graph.kernel_form(KernelSite::kStreams)
-          ? add_eager_norm(graph, name + ".norm", streams, weights > model.residual_streams)
-          : streams;
+  const TensorId normed = graph.kernel_form(KernelSite::kStreams)
+                              ? add_eager_norm(graph, name + ".norm", streams)
+                              : streams;
   const TensorId mix = graph.linear({.name = name + ".mix",
                                      .input = normed,
                                      .rows = graph.shape().local_tokens(),
@@ -103,7 +100,11 @@ Branch begin_branch(GraphBuilder& graph, const std::string& name, TensorId strea
   if (count == 1) return {.streams = streams, .input = streams};
   // Each stream needs 2 + count mixing weights: one for the block's input, one for the block's
   // output, and one for each stream that it is mixed into.
-  return add_input_of_block(graph, name + ".streams", streams, (2 + count) * count, 3);
+  const Branch branch =
+      add_input_of_block(graph, name + ".streams", streams, (2 + count) * count, 3);
+  // In eager PyTorch, each of 20 Sinkhorn iterations launches 6 kernels.
+  if (graph.kernel_form(KernelSite::kStreams)) graph.last_operator().calls += 20 * 6;
+  return branch;
 }
 
 TensorId end_branch(GraphBuilder& graph, const std::string& name, const Branch& branch,

@@ -154,7 +154,8 @@ PlanBound PlanBounds::of_composed_model(const Plan& plan, bool has_update) {
   Plan uniform = plan;
   if (differs_by_layer(plan.recompute)) uniform.recompute = Recompute::kNone;
   const WholeModel& whole = passes_.whole_model(uniform);
-  PlanBound bound{times_.of_composed_model(plan, cuts_.of(plan), whole),
+  const WholeModel& timed = shorter_passes_ ? shorter_passes_->whole_model(uniform) : whole;
+  PlanBound bound{times_.of_composed_model(plan, cuts_.of(plan), timed),
                   memory_.of_composed_model(plan, whole)};
   if (!uses_text_bounds(plan)) return bound;
   const PlanBound text = text_->bound_of(plan, has_update);
