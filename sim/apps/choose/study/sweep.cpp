@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <cmath>
 #include <memory>
+#include <ranges>
 #include <set>
 #include <utility>
 
@@ -252,9 +253,23 @@ void choose_row(JobSweep& sweep) {
     return runs(row) != any_runs ? HUGE_VAL : row.number(key).value_or(HUGE_VAL);
   });
   const auto best = std::ranges::min_element(figures);
-  const auto is_near = [&](double figure) { return figure <= *best * (1 + sweep.within); };
+  const ComparedKeys keys = sweep.compared_keys();
+  const auto beats = [&](std::size_t a, std::size_t b) {
+    bool by_margin = false;
+    for (const std::string& merit : {key, keys.time, keys.rent}) {
+      const double own = sweep.rows[a].number(merit).value_or(0);
+      const double other = sweep.rows[b].number(merit).value_or(0);
+      if (own > other) return false;
+      by_margin |= own * (1 + sweep.within) < other;
+    }
+    return by_margin && figures[a] <= figures[b];
+  };
+  const auto all = std::views::iota(0UZ, figures.size());
   sweep.best = best - figures.begin();
-  sweep.chosen = std::ranges::find_if(figures, is_near) - figures.begin();
+  sweep.chosen = *std::ranges::find_if(all, [&](std::size_t row) {
+    return figures[row] <= *best * (1 + sweep.within) &&
+           std::ranges::none_of(all, [&](std::size_t other) { return beats(other, row); });
+  });
 }
 
 void predict_rows(JobSweep& sweep, const Library& library) {
