@@ -187,6 +187,11 @@ TEST(PriceLists, OnlyTheRowsThatAreValidTodayCount) {
         "date\n2,H100,08/25/2026\n3,H100,10/01/2026\n1,H100,11/01/2026", "date\n3,H100,02/03/2026",
         "date\n3,H100,03-Oct-26\n2,H100,June 2026",
         "date\n2,H200,2026-09-01\nN/A,H200,2026-10-01\n3,H100,20261001",
+        "date\n2,H100,2026-10-15 09:00 AM\n3,H100,2026-10-15 03:00 PM",
+        "valid_until\n2,H100,Sep 2026\n3,H100,Oct 2026", "Available GPUs\n2,H100,0\n3,H100,",
+        "Availability\n2,H100,No stock\n2,H100,Out of capacity\n2,H100,Not yet "
+        "available\n3,H100,Limited availability only",
+        "comment\n2,H100,Out of stock\n2,H100,currently unavailable\n3,H100,Sold in 8-GPU nodes",
         "valid_until\n2,H100,14.10.2026\n3,H100,15.10.2026",
         "Availability\n2,H100,Sold out\n2,H100,0\n2,H100,2027-01-01\n3,H100,now"})
     EXPECT_EQ(reading_of(std::string("price,gpu,") + rows), "H100-SXM-80GB 3 on_demand 0 0\n")
@@ -232,6 +237,13 @@ TEST(PriceLists, WhatCannotBeReadIsRefusedWithItsLineAndValue) {
            {"gpu,price,unit\nH100,2.10,MAD", ":2: unit = \"MAD\" is not a unit in USD"},
            {"gpu,price,Devise\nH100,2,CHF", ":2: devise = \"CHF\" is not a unit in USD"},
            {"gpu,price,comment\nH100,2,billed in GBP", ":2: price = \"2\" is in \"gbp\""},
+           {"gpu,price,comment\nH100,2,No waitlist", ":2: comment = \"No waitlist\" may say"},
+           {"gpu,price,available\nH100,2,now (not preemptible)",
+            ":2: available = \"now (not preemptible)\" is unclear"},
+           {"gpu,price,discount\nH100,2,10% for 12 months",
+            ":2: discount = \"10% for 12 months\" depends on a term"},
+           {"gpu,price,term,comment\nH100,2,on demand,3 month minimum",
+            ":2: comment = \"3 month minimum\" contradicts"},
            {"gpu,price,comment\nH100,2,Sold out", ":2: is not available"},
            {"gpu,price,comment\nH100,2,plus $500 for setup", ": has columns or text whose meaning"},
            {"gpu,Price ($k)\nH100,2", ":2: price_k = \"2\" is in \"$k\""},

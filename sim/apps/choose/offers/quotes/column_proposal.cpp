@@ -196,7 +196,7 @@ class ColumnProposer {
     // These standard headings also have another meaning, which their cells show.
     if ((name == "spot" && column.share(is_flag_cell) == 1) ||
         (name == "years" && !sheet_.table.column("capital")) ||
-        (name == "availability" && column.share(is_stock_cell) <= 0.5) ||
+        (name == "availability" && column.share(is_stock_cell) == 0) ||
         (name == "gpu" && column.share(is_count_cell) == 1 && gpu_share(column) < 1) ||
         (name == "gpus" && column.share(is_count_cell) < 0.5 && gpu_share(column) > 0) ||
         (name == "name" && !sheet_.table.column("topology") && !sheet_.table.column("gpu")))

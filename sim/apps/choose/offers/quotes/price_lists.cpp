@@ -4,6 +4,7 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
+#include <array>
 #include <optional>
 #include <set>
 #include <span>
@@ -26,6 +27,13 @@ std::string_view money_unit_of(std::string_view field) {
   if (field == "storage_price") return "USD/GB/month";
   if (field == "egress_price") return "USD/GB";
   return field == "electricity_price" ? "USD/kWh" : "";
+}
+
+/// Returns whether a remark may say that an offer cannot be had.
+bool mentions_stock(const std::string& remark) {
+  return std::ranges::any_of(
+      std::array{"sold out", "of stock", "not available", "unavailable", "waitlist"},
+      [text = lower_case(remark)](const char* phrase) { return text.contains(phrase); });
 }
 
 class SheetReader {
@@ -146,7 +154,7 @@ class SheetReader {
     std::vector<std::string> reasons;
     for (const QuoteRow& row : rows_) {
       const auto date = [&](std::string_view field) {
-        return read_quoted_date(row.text(field), is_day_first);
+        return read_quoted_date(row.text(field), is_day_first, field == "valid_until");
       };
       std::string& reason = reasons.emplace_back();
       if (date("valid_on") >= tomorrow)
@@ -155,15 +163,17 @@ class SheetReader {
         reason = kSuperseded;
       else if (date("valid_until").value_or(today_) < today_)
         reason = "expired on " + row.text("valid_until");
-      else if (date("available") >= tomorrow || read_availability(row.text("available")) == false)
-        reason = fmt::format(R"(is not available ("{}"))", row.text("available"));
-      else if (has_word(quote_words(row.text("remark comment")), "sold waitlist*") &&
-               read_availability(row.text("remark comment")) == false)
-        reason = fmt::format(R"(is not available ("{}"))", row.text("remark comment"));
+      else if (date("available") >= tomorrow)
+        reason = "is available only from " + row.text("available");
       else if (date("valid_on") && !date("valid_until") &&
                (replaced_days.contains(day(*date("valid_on"))) ||
                 day(*date("valid_on")) < day(newest_of_seller[seller(row)])))
         reason = kDelisted;
+      for (const QuoteCell& cell : row.of("available max_gpus remark comment"))
+        if (const bool is_remark = is_listed(cell.column->field, "remark comment");
+            reason != kSuperseded && read_availability(cell.text) == false &&
+            (!is_remark || mentions_stock(cell.text)))
+          reason = fmt::format(R"(is not available ("{}"))", cell.text);
     }
     return reasons;
   }
@@ -268,6 +278,7 @@ class SheetReader {
       PriceUnit& own = charge.unit;
       const double amount = charge.amount.value_or(0);
       if (amount == 0) continue;
+      if (!own.rest.empty()) throw row.error(cell, "depends on a term; give that term its own row");
       if (cell.column->field == "setup_fee") {
         if (own.hours > 0 || own.is_percent) throw row.error(cell, "is not a one-time fee in USD");
         if (own.basis == PriceBasis::kUnstated || own.basis == PriceBasis::kCluster)
@@ -338,7 +349,7 @@ class SheetReader {
     }
   }
 
-  void set_size(QuotedOffer& offer) {
+  void set_size(const QuoteRow& row, QuotedOffer& offer) {
     QuotedSize& size = offer.size;
     const std::int64_t unit = std::max(size.instance, size.least), node = offer.gpu.node_gpus;
     if (unit > 1) offer.numbers["rented_in"] = static_cast<double>(unit);
@@ -349,6 +360,12 @@ class SheetReader {
       assume(
           R"(a job uses only one instance that is smaller than a node; "max_gpus" changes that)");
     }
+    // A number in stock counts the row's instances, unless it has a unit. A 1 is a yes.
+    const auto stock = read_count(row.text("available")).value_or(QuotedCount{});
+    const bool counts_gpus = has_word(quote_words(row.text("available")), "gpu* cards");
+    const std::int64_t each = size.instance > 0 ? size.instance : stock.counts_nodes ? node : 1;
+    if (stock.number > 1 && stock.bound != CountBound::kAtLeast && size.fixed + size.most == 0)
+      size.most = stock.number * (counts_gpus && !stock.counts_nodes ? 1 : each);
     if (size.fixed > 0) offer.numbers["gpus"] = static_cast<double>(size.fixed);
     if (size.most > 0) offer.numbers["max_gpus"] = static_cast<double>(size.most);
   }
@@ -368,6 +385,11 @@ class SheetReader {
       else
         offer.texts[column->field] = fmt::format("{} {}", number.value, unit);
     }
+    for (const QuoteCell& cell : row.of("remark comment"))
+      if (row.of("available").empty() && mentions_stock(cell.text) && !read_availability(cell.text))
+        throw row.error(cell,
+                        R"(may say that the offer is not available; add a column "available", )"
+                        "or available:=yes to --columns");
     for (const QuoteCell& cell : row.of("valid_on valid_until available")) {
       const auto date = read_quoted_date(cell.text, is_day_first_);
       const bool is_stock = cell.column->field == "available";
@@ -431,7 +453,7 @@ class SheetReader {
         gpu.is_machine || has_word(quote_words(cell.text + " " + row.text("unit")), "node server");
     if (is_per_instance && offer.size.instance == 0 && is_node && gpu.node_gpus <= kMaxInstanceGpus)
       offer.size.instance = gpu.node_gpus;
-    set_size(offer);
+    set_size(row, offer);
     copy_fields(row, offer);
     if (price.amount) {
       offer.price = *price.amount / unit.hours / gpus_of_unit(row, cell, unit, offer.size);

@@ -361,7 +361,8 @@ std::optional<QuotedCount> read_count(const std::string& text) {
   return count;
 }
 
-std::optional<QuotedDate> read_quoted_date(const std::string& text, bool is_day_first) {
+std::optional<QuotedDate> read_quoted_date(const std::string& text, bool is_day_first,
+                                           bool is_end) {
   namespace chrono = std::chrono;
   const std::vector<std::string> months =
       split_at("jan feb mar apr may jun jul aug sep oct nov dec", " ");
@@ -372,7 +373,8 @@ std::optional<QuotedDate> read_quoted_date(const std::string& text, bool is_day_
       spaced, [](char c) { return c == '.' || c == ',' || c == ' '; }, '-');
   std::vector<int> numbers;
   int month = 0;
-  for (const std::string& word : quote_words(spaced)) {
+  const QuoteWords words = quote_words(spaced);
+  for (const std::string& word : words) {
     if (const auto number = number_of<int>(word))
       numbers.push_back(*number);
     else if (const auto named = std::ranges::find(months, word.substr(0, 3)); named != months.end())
@@ -384,7 +386,8 @@ std::optional<QuotedDate> read_quoted_date(const std::string& text, bool is_day_
   if (numbers.empty()) return std::nullopt;
   const bool is_year_first = numbers[0] > 31;
   if (month > 0) numbers.insert(numbers.begin() + 1, month);
-  if (numbers.size() == 2 && is_year_first) numbers.push_back(1);
+  const bool is_month = numbers.size() == 2 && is_year_first;
+  if (is_month) numbers.push_back(1);
   if (numbers.size() < 3) return std::nullopt;
   int year = numbers[is_year_first ? 0 : 2], day = numbers[is_year_first ? 2 : 0];
   const bool may_swap = month == 0 && !is_year_first && text.find('.') > 2;
@@ -394,7 +397,9 @@ std::optional<QuotedDate> read_quoted_date(const std::string& text, bool is_day_
   if (year < 2000 || year > 2200 || month > 12 || day > 31) return std::nullopt;
   const auto date = chrono::year(year) / month / day;
   if (!date.ok()) return std::nullopt;
+  if (is_month && is_end) return chrono::sys_days(date.year() / date.month() / chrono::last);
   numbers.resize(5);
+  if (has_word(words, "am pm")) numbers[3] = numbers[3] % 12 + (has_word(words, "pm") ? 12 : 0);
   return chrono::sys_days(date) + chrono::hours(numbers[3] % 24) + chrono::minutes(numbers[4] % 60);
 }
 
@@ -402,10 +407,10 @@ std::optional<bool> read_availability(const std::string& text) {
   const QuoteWords words = quote_words(text);
   if (const auto answer = read_yes_or_no(text)) return answer;
   if (const auto count = read_count(text)) return count->number > 0 || !begins_with_digit(text);
-  if (has_word(words, "often sometimes")) return true;
-  if (has_word(words, "sold out unavailable not no waitlist* soon booked deprecated retired"))
-    return false;
-  if (words_except(words, word_list("available")).empty()) return true;
+  const QuoteWords rest = words_except(words, word_list("available") + " no not");
+  if (rest.empty()) return !has_word(words, "no not");
+  if (!has_word(words, "no not") && words_except(rest, word_list("unavailable")).empty())
+    return has_word(rest, "often sometimes");
   return std::nullopt;
 }
 

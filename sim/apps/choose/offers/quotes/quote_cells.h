@@ -113,10 +113,13 @@ std::optional<QuotedCount> read_count(const std::string& text);
 using QuotedDate = std::chrono::sys_time<std::chrono::minutes>;
 
 /// Parses a date such as "2026-12-03T09:00Z", "3 Dec 2026", "25.12.2026" or "June 2026".
-/// `is_day_first` decides a date such as "03/12/2026".
-std::optional<QuotedDate> read_quoted_date(const std::string& text, bool is_day_first);
+/// `is_day_first` decides a date such as "03/12/2026". A month stands for its first day, or with
+/// `is_end` for its last.
+std::optional<QuotedDate> read_quoted_date(const std::string& text, bool is_day_first,
+                                           bool is_end = false);
 
-/// Parses "now", "Sold out", a number in stock and the like. A lead time is unreadable.
+/// Parses "now", "Sold out", a number in stock and the like. A cell with any other word, such as a
+/// lead time, is unreadable.
 std::optional<bool> read_availability(const std::string& text);
 
 }  // namespace stepcast

@@ -246,7 +246,6 @@ QuotedSize size_of_row(const QuoteRow& row, const QuotedGpu& gpu, bool is_per_in
               cell, R"(has an unknown size; write its count before the GPU, as in "4x H100")");
   // Beside a smaller minimum order, the size of a cluster is a limit.
   if (size.least > 0 && size.least < size.fixed && size.most == 0) std::swap(size.fixed, size.most);
-  if (size.least > largest && size.most == 0) size.fixed = std::max(size.fixed, size.least);
   return size;
 }
 
@@ -281,7 +280,10 @@ QuotedTerm term_of_row(const QuoteRow& row) {
       if (!all.is_stated() || (all.term == Term::kOnDemand && named.term > Term::kOnDemand))
         all = named;
   for (const QuoteCell& cell : row.of("remark comment"))
-    if (!all.is_stated()) all = term_in_remark(cell.text);
+    if (const QuotedTerm named = term_in_remark(cell.text); !all.is_stated())
+      all = named;
+    else if (named.hours > 24 && all.hours == 0 && all.term < Term::kReserved)
+      throw row.error(cell, "contradicts the row's hourly term; correct one of them");
   const auto title = row.sheet->captions.lower_bound(row.line);
   if (!all.is_stated() && title != row.sheet->captions.begin())
     all = term_in_remark(std::prev(title)->second);
