@@ -111,6 +111,7 @@ void KnownMessages::add(std::string_view text, std::int64_t line, bool has_metri
       const std::string_view name = function->substr(0, function->find_first_of(" ("));
       add_frame(name.substr(name.rfind('.') + 1), line);
     }
+  has_steps_ |= has_metrics;
   if (has_metrics) return;
   // Ranks interleave their tracebacks, so those that begin before an exception count as one. Of the
   // lines after a heading, only the exception is not indented.
@@ -132,6 +133,7 @@ void KnownMessages::add_frame(std::string_view function, std::int64_t line) {
   Traceback& traceback = tracebacks_.back();
   if (line > traceback.frames.last + kNearbyLines) return;
   traceback.frames.last = line;
+  if (has_steps_ && function == "barrier") return;  // Steps have barriers too.
   const std::vector<MessageRow>& rows = message_rows();
   for (std::size_t i = 0; i < std::min(rows.size(), traceback.row); ++i)
     if (rows[i].is_frame() && std::ranges::count(split_at(rows[i].phrase, " "), function) > 0) {

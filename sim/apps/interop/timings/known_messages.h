@@ -40,6 +40,7 @@ class KnownMessages {
 
   std::map<std::string_view, Lines> seen_;  ///< by the phrases of the table
   std::deque<Traceback> tracebacks_;
+  bool has_steps_ = false;
   std::string message_;                                ///< the start of an out-of-memory message
   std::optional<FailedAllocation> failed_allocation_;  ///< of the last complete message
 };
