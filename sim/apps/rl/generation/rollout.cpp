@@ -3,7 +3,9 @@
 #include <algorithm>
 #include <bit>
 #include <cmath>
-#include <set>
+#include <functional>
+#include <optional>
+#include <queue>
 #include <utility>
 
 namespace stepcast {
@@ -26,6 +28,33 @@ std::int64_t tokens_to_fill_window(const CacheUse& use, std::int64_t prompt, std
   return use.window - std::min(prompt, use.window) / samples;
 }
 
+/// The iteration in which each of some sequences has an event. A removed entry stays in the heap
+/// until it reaches the top.
+class SequenceEvents {
+ public:
+  explicit SequenceEvents(std::size_t sequences) : due_(sequences) {}
+
+  std::int64_t size() const { return size_; }
+  bool has(std::size_t sequence) const { return due_[sequence].has_value(); }
+  /// Returns the earliest iteration and its sequence. There must be an event.
+  std::pair<std::int64_t, std::size_t> first() {
+    while (due_[heap_.top().second] != heap_.top().first) heap_.pop();
+    return heap_.top();
+  }
+  void add(std::int64_t iteration, std::size_t sequence) {
+    due_[sequence] = iteration;
+    heap_.emplace(iteration, sequence);
+    ++size_;
+  }
+  void remove(std::size_t sequence) { size_ -= std::exchange(due_[sequence], {}) ? 1 : 0; }
+
+ private:
+  using Event = std::pair<std::int64_t, std::size_t>;
+  std::vector<std::optional<std::int64_t>> due_;
+  std::priority_queue<Event, std::vector<Event>, std::greater<>> heap_;
+  std::int64_t size_ = 0;
+};
+
 /// Simulates continuous batching by jumping from event to event. An event occurs when a sequence
 /// completes, is preempted, or fills its sliding window. Sequences are admitted in the order of
 /// their indices, so the newest sequence has the highest index.
@@ -39,14 +68,16 @@ class Scheduler {
         limits_(limits),
         own_window_(tokens_to_fill_window(limits.use, prompt, samples)),
         offsets_(responses.size()),
-        sharers_(responses.size() / samples_ + 1) {
+        sharers_(responses.size() / samples_ + 1),
+        ends_(responses.size()),
+        filling_(responses.size()) {
     for (std::size_t i = responses.size(); i-- > 0;) waiting_.push_back(i);
   }
 
   BatchSchedule run() && {
-    for (admit(); !running_.empty(); admit()) {
+    for (admit(); batch() > 0; admit()) {
       decode_until_a_completion();
-      while (!ends_.empty() && ends_.begin()->first == now_) stop(ends_.begin()->second);
+      while (batch() > 0 && ends_.first().first == now_) stop(ends_.first().second);
     }
     std::erase_if(schedule_.groups, [](const DecodeGroup& group) { return group.iterations == 0; });
     for (DecodeGroup& group : schedule_.groups) {
@@ -57,7 +88,7 @@ class Scheduler {
   }
 
  private:
-  std::int64_t batch() const { return std::ssize(running_); }
+  std::int64_t batch() const { return ends_.size(); }
   /// Returns the KV cache space, in tokens, that `generated` tokens occupy if sliding-window layers
   /// store only `in_window` of them.
   double taken_by(std::int64_t generated, std::int64_t in_window) const {
@@ -66,7 +97,7 @@ class Scheduler {
   }
   double taken_by_prompt() const { return limits_.use.of_tokens(static_cast<double>(prompt_)); }
   /// Returns by how much the KV cache usage grows per iteration, in tokens.
-  double growth() const { return taken_by(batch(), std::ssize(filling_)); }
+  double growth() const { return taken_by(batch(), filling_.size()); }
   double free_tokens() const {
     return static_cast<double>(limits_.cache_tokens) -
            static_cast<double>(prompts_) * taken_by_prompt() - taken_by(generated_, in_windows_) -
@@ -94,16 +125,15 @@ class Scheduler {
       schedule_.prefill_tokens += end - first;
       schedule_.prefill_scores += (end * end - first * first) / 2;
       offsets_[next] = generated - now_;
-      running_.insert(next);
-      ends_.emplace(responses_[next] - offsets_[next], next);
-      if (generated < own_window_) filling_.emplace(own_window_ - offsets_[next], next);
+      admitted_.push_back(next);
+      ends_.add(responses_[next] - offsets_[next], next);
+      if (generated < own_window_) filling_.add(own_window_ - offsets_[next], next);
     }
   }
 
   void stop(std::size_t sequence) {
-    ends_.erase({responses_[sequence] - offsets_[sequence], sequence});
-    filling_.erase({own_window_ - offsets_[sequence], sequence});
-    running_.erase(sequence);
+    ends_.remove(sequence);
+    filling_.remove(sequence);
     offsets_[sequence] += now_;
     generated_ -= offsets_[sequence];
     in_windows_ -= std::min(offsets_[sequence], own_window_);
@@ -114,16 +144,18 @@ class Scheduler {
   /// newest running sequence.
   void decode_until_a_completion() {
     while (true) {
-      const std::int64_t end = ends_.begin()->first;
+      const std::int64_t end = ends_.first().first;
       const std::int64_t next_event =
-          filling_.empty() ? end : std::min(end, filling_.begin()->first);
+          filling_.size() == 0 ? end : std::min(end, filling_.first().first);
       const std::int64_t wanted = next_event - now_;
       const bool fits =
           batch() == 1 || growth() == 0 || growth() * static_cast<double>(wanted) <= free_tokens();
       decode(fits ? wanted : std::llround(std::floor(std::max(free_tokens(), 0.0) / growth())));
       if (now_ == end) return;
       if (fits) continue;
-      waiting_.push_back(*running_.rbegin());
+      while (!ends_.has(admitted_.back())) admitted_.pop_back();
+      waiting_.push_back(admitted_.back());
+      admitted_.pop_back();
       stop(waiting_.back());
       ++schedule_.preemptions;
     }
@@ -140,8 +172,9 @@ class Scheduler {
         count * (static_cast<double>(batch() * prompt_ + generated_) + size * count / 2);
     now_ += iterations;
     generated_ += iterations * batch();
-    in_windows_ += iterations * std::ssize(filling_);
-    while (!filling_.empty() && filling_.begin()->first == now_) filling_.erase(filling_.begin());
+    in_windows_ += iterations * filling_.size();
+    while (filling_.size() > 0 && filling_.first().first == now_)
+      filling_.remove(filling_.first().second);
   }
 
   std::span<const std::int64_t> responses_;
@@ -155,13 +188,10 @@ class Scheduler {
   std::vector<std::int64_t> offsets_;
   /// For each prompt, the number of running sequences that share it.
   std::vector<std::int64_t> sharers_;
-  std::vector<std::size_t> waiting_;  ///< a stack of sequences; the last is admitted next
-  std::set<std::size_t> running_;
-  /// For each running sequence, the pair (iteration in which it will complete, sequence index).
-  std::set<std::pair<std::int64_t, std::size_t>> ends_;
-  /// For each running sequence whose sliding window is not yet full, the pair (iteration in which
-  /// it will be full, sequence index).
-  std::set<std::pair<std::int64_t, std::size_t>> filling_;
+  std::vector<std::size_t> waiting_;   ///< a stack of sequences; the last is admitted next
+  std::vector<std::size_t> admitted_;  ///< running and complete sequences, in ascending order
+  SequenceEvents ends_;                ///< when each running sequence will complete
+  SequenceEvents filling_;  ///< when its sliding window will be full, unless it already is
   /// `now_` is the current decoding iteration, and `prompts_` is the number of prompts in the KV
   /// cache. `generated_` counts the tokens that the running sequences have generated, and
   /// `in_windows_` counts how many of those the sliding-window layers still store.
