@@ -135,6 +135,19 @@ class Sweeps(unittest.TestCase):
             self.assertEqual(self.json(suggested)["expected_step_time_s"],
                              answer["predictions"][answer["chosen"]]["expected_step_time_s"], suggested)
 
+    def test_a_row_near_the_goal_loses_to_one_that_is_also_clearly_faster(self) -> None:
+        answer = self.json("tune --model llama3.2-1b --seq-len 4096 --topology h200 --gpus 32 --tp 2 --mbs 4 "
+                           "--global-batch-size 128 --vary plan.zero_stage=0,1,3 --goal energy")
+        rows = answer["predictions"]
+        self.assertLess(rows[0]["energy_per_step_j"], 1.05 * min(row["energy_per_step_j"] for row in rows))
+        self.assertEqual(answer["chosen"], 1)
+
+    def test_a_plan_search_is_as_good_as_one_with_fixed_sizes(self) -> None:
+        job = "search --model qwen3-30b-a3b --topology b200 --gpus 64 --seq-len 4096 --global-batch-size 128"
+        wide, narrow = (min(row["expected_step_time_s"] for row in self.json(job + fixed)["plans"])
+                        for fixed in ("", " --tp 1 --pp 2 --mbs 2"))
+        self.assertLess(wide, 1.01 * narrow)
+
     def test_different_gpus_are_ranked_by_the_goal_and_not_as_networks(self) -> None:
         for goal, key in ("time", "time_per_trillion_tokens_s"), ("rent", "rent_per_trillion_tokens_usd"):
             answer = self.json(f"search --model gpt2-small --vary topology=t4,a100 --gpus 2 --goal {goal}")

@@ -16,6 +16,30 @@ constexpr std::int64_t kMaxSwitchWork = 400'000, kMaxShardGroupWork = 100'000;
 /// The most plans of each kind that try_cautious_plans() simulates.
 constexpr int kCautiousTrials = 4;
 
+/// Returns whether two plans differ in at most one setting. The pipeline counts as one, and the
+/// microbatch may grow with the ranks that split it.
+bool are_neighbors(const Plan& a, const Plan& b) {
+  const ExpertPlan &x = a.experts, &y = b.experts;
+  const auto is_uneven = [](const Plan& plan) {
+    return plan.stages && plan.stages->places_layers();
+  };
+  const bool differences[] = {
+      a.tp != b.tp || a.tp_overlap != b.tp_overlap || x.tensor_ranks != y.tensor_ranks,
+      a.cp != b.cp || a.cp_exchange != b.cp_exchange,
+      a.micro_batch_size != b.micro_batch_size &&
+          a.micro_batch_size * b.tp * b.cp != b.micro_batch_size * a.tp * a.cp,
+      a.pp != b.pp || a.virtual_stages != b.virtual_stages || a.schedule != b.schedule ||
+          is_uneven(a) != is_uneven(b),
+      x.ranks != y.ranks,
+      x.dispatcher != y.dispatcher,
+      x.overlap != y.overlap,
+      a.zero_stage != b.zero_stage || a.replicas.shard_group != b.replicas.shard_group,
+      a.recompute != b.recompute || a.recompute_detail != b.recompute_detail,
+      a.replicas.offload != b.replicas.offload,
+      a.replicas.offload_activations != b.replicas.offload_activations};
+  return std::ranges::count(differences, true) <= 1;
+}
+
 }  // namespace
 
 /// Simulates `plan`, unless it has been tried or the caller excludes it.
@@ -27,6 +51,16 @@ void QuestionSearch::try_variant(const Plan& plan) {
     ++result_.counts.too_large;
   else
     simulate(candidate);
+}
+
+/// Simulates `candidate`, or queues it again with tighter bounds. Returns false if there is none.
+bool QuestionSearch::advance(std::optional<Candidate> candidate) {
+  if (!candidate) return false;
+  if (candidate->is_sharp)
+    simulate(*candidate);
+  else if (sharpen(*candidate))
+    queue_.push(std::move(*candidate));
+  return true;
 }
 
 /// Tries to improve the best plan by changing one minor option at a time, such as
@@ -44,6 +78,44 @@ void QuestionSearch::try_switches() {
       try_variant(plan);
       if (best_ != from) break;
     }
+  }
+}
+
+/// Returns the least fraction by which a simulated variant of `plan` has exceeded its estimate.
+std::optional<double> QuestionSearch::least_excess(const Plan& plan) {
+  std::optional<double> least;
+  for (const FoundPlan& found : result_.plans)
+    if (CandidateQueue::are_variants(found.plan, plan))
+      least =
+          std::min(least.value_or(kInfinity),
+                   found.simulated_figure() / candidate_of(found.plan, found.bound, 0).likely - 1);
+  return least;
+}
+
+/// Moves from the best plan to a better one that differs in one setting, until there is none. The
+/// queue corrects its estimates by all simulated plans, which can be far off for these few. Here a
+/// neighbor is only taken to exceed its estimate by a part of what the most similar plans did.
+void QuestionSearch::try_neighbors() {
+  constexpr double kExcessOfVariant = 1 - kErrorOfEstimates,
+                   kExcessOfOther = 0.5;  // tuning choices
+  const std::int64_t begin = work();
+  for (std::optional<std::size_t> from; best_ != from;) {
+    if (from) try_switches();
+    from = best_;
+    const FoundPlan best = result_.plans[*best_];
+    const double excess = least_excess(best.plan).value_or(0), time = best.simulated_figure();
+    const double room = memory_limit_ + kMemoryBoundGap - best.memory_share;
+    const auto suits = [&](const Candidate& other) {
+      if (other.least > time * (1 - kLeastGainNearBest) || !are_neighbors(other.plan, best.plan) ||
+          other.bound.likely_memory_share() > best.bound.likely_memory_share() + room)
+        return false;
+      const std::optional<double> own = least_excess(other.plan);
+      return other.likely * (1 + (own ? *own * kExcessOfVariant : excess * kExcessOfOther)) <
+                 time &&
+             !tried_.contains(to_text(other.plan));
+    };
+    while (best_ == from && !has_spent(kMaxSimulationWork, begin) && !deadline_.has_passed())
+      if (!advance(queue_.pop_best(suits, kInfinity, kInfinity))) break;
   }
 }
 
@@ -72,14 +144,8 @@ void QuestionSearch::try_larger_shard_groups(double to_beat) {
   };
   const std::optional<std::size_t> before = best_;
   const std::int64_t begin = work();
-  while (!has_spent(kMaxShardGroupWork, begin) && !deadline_.has_passed()) {
-    std::optional<Candidate> candidate = queue_.pop_lowest_bound(suits);
-    if (!candidate) break;
-    if (candidate->is_sharp)
-      simulate(*candidate);
-    else if (sharpen(*candidate))
-      queue_.push(std::move(*candidate));
-  }
+  while (!has_spent(kMaxShardGroupWork, begin) && !deadline_.has_passed())
+    if (!advance(queue_.pop_lowest_bound(suits))) break;
   if (best_ == before) return;
   simulate_candidates();
   try_switches();
@@ -131,12 +197,8 @@ void QuestionSearch::try_near_best(bool must_be_safe, const PlanSpace::PlanTest&
         },
         trusts_corrections ? most : kInfinity,
         must_be_safe ? std::min(safe_share, memory_limit_) : memory_limit_);
-    if (!candidate) return;
-    trials += candidate->is_sharp ? 1 : 0;
-    if (candidate->is_sharp)
-      simulate(*candidate);
-    else if (sharpen(*candidate))
-      queue_.push(std::move(*candidate));
+    trials += candidate && candidate->is_sharp ? 1 : 0;
+    if (!advance(std::move(candidate))) return;
   }
 }
 

@@ -49,9 +49,6 @@ constexpr double kFamilySlack = 1.1;
 /// Once half of the budget kThoroughSimulation is spent, a plan that differs only in details from
 /// simulated plans is skipped unless it might beat the best plan by this fraction.
 constexpr double kLeastGainOfVariant = 0.005;
-/// A plan's lower bound on memory is usually below its simulated peak by about this fraction of the
-/// GPU's capacity.
-constexpr double kMemoryBoundGap = 0.02;
 
 /// Returns the fewest GPUs that can hold the job's ranks, which may share them.
 std::int64_t least_gpus_in_use(const Scenario& scenario) {
@@ -512,6 +509,7 @@ SearchResult QuestionSearch::run(KnownMemory known) {
     const double likely = candidate_of(best.plan, best.bound, 0).likely;
     try_switches();
     if (options_.effort >= 1) try_larger_shard_groups(likely * (1 - kLeastGainOfVariant));
+    if (options_.effort >= 1 && options_.aim == SearchAim::kBest) try_neighbors();
   }
   if (is_open && options_.finds_supported) try_even_stages();
   if (best_ && options_.aim != SearchAim::kFirstFit && options_.caution_within() > 0)

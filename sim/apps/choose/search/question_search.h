@@ -82,6 +82,9 @@ class QuestionSearch {
   /// of the best result. The margin is kErrorOfEstimates times the relative difference between the
   /// best plan's estimate and its simulated cost, but at most kMaxEstimateSlack.
   static constexpr double kErrorOfEstimates = 0.25, kMaxEstimateSlack = 0.02;
+  /// A plan's lower bound on memory is usually below its simulated peak by about this fraction of
+  /// the GPU's capacity.
+  static constexpr double kMemoryBoundGap = 0.02;
   /// The gain that a plan must promise over simulated plans of its kind, with SearchAim::kNearBest.
   static constexpr double kLeastGainNearBest = 0.01;
   /// The number of additional plans to try if the time limit or work budget runs out before any
@@ -133,7 +136,10 @@ class QuestionSearch {
 
   // question_refinement.cpp defines these phases.
   void try_variant(const Plan& plan);
+  bool advance(std::optional<Candidate> candidate);
   void try_switches();
+  std::optional<double> least_excess(const Plan& plan);
+  void try_neighbors();
   bool has_untried_shard_group(const Plan& plan) const;
   void try_larger_shard_groups(double to_beat);
   void try_even_stages();
