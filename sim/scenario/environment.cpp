@@ -317,11 +317,11 @@ std::map<std::string, std::string> read_job_environment(const std::optional<Json
   return variables;
 }
 
-void apply_environment(Scenario& scenario, const Library& library) {
+void apply_environment(Scenario& scenario, const Library& library, std::int64_t other_gpus) {
   const std::int64_t per_node = scenario.placement.gpus_per_node;
-  const bool spans_nodes =
-      scenario.num_gpus > (per_node > 0 ? per_node : scenario.topology.node.gpus);
-  std::string scopes = scenario.num_gpus == 1 ? "gpu" : "gpu node";
+  const std::int64_t gpus = scenario.num_gpus + other_gpus;
+  const bool spans_nodes = gpus > (per_node > 0 ? per_node : scenario.topology.node.gpus);
+  std::string scopes = gpus == 1 ? "gpu" : "gpu node";
   if (spans_nodes) scopes += " network";
   std::multimap<VariableRow, JobVariable> ordered;
   for (const auto& [name, value] : scenario.environment)

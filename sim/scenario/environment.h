@@ -31,8 +31,8 @@ std::map<std::string, std::string> read_job_environment(const std::optional<Json
 
 /// Changes the cluster and the stack as Scenario::environment prescribes, before the ranks are
 /// placed. Warns of variables that slow the job or are not modeled, and of what the job's cluster
-/// lacks or its import left out.
-void apply_environment(Scenario& scenario, const Library& library);
+/// lacks or its import left out. The job also has `other_gpus` outside its plan.
+void apply_environment(Scenario& scenario, const Library& library, std::int64_t other_gpus);
 
 /// Puts the traffic between nodes on TCP sockets, whose profile is `tcp`.
 void move_to_sockets(Scenario& scenario, const NetworkProfile& tcp);

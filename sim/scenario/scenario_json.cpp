@@ -539,7 +539,8 @@ class ScenarioReader {
 };
 
 /// What follows from all of the files together.
-Scenario completed(Scenario scenario, const Library& library, bool on_own_nodes) {
+Scenario completed(Scenario scenario, const Library& library, bool on_own_nodes,
+                   std::int64_t other_gpus = 0) {
   if (scenario.topology.hardware.has_costs()) {
     const std::int64_t all = scenario.topology.num_gpus();
     const Switchgear gear = count_switchgear(scenario.topology, all);
@@ -550,7 +551,7 @@ Scenario completed(Scenario scenario, const Library& library, bool on_own_nodes)
   if (on_own_nodes && !scenario.placement.nodes.empty())
     scenario.topology = placed(std::move(scenario.topology), scenario.placement.nodes);
   scenario.topology.node = scenario.topology.all_groups().front().node;
-  apply_environment(scenario, library);
+  apply_environment(scenario, library, other_gpus);
   take_node_of_experts(scenario);
   settle_moe_software(scenario);
   if (on_own_nodes) place_ranks(scenario);
@@ -609,9 +610,10 @@ Scenario read_scenario_without_workload(const JsonValue& root, const Library& li
 
 OpenScenario read_open_scenario_files(const JsonValue& root, const Library& library,
                                       std::int64_t num_gpus,
-                                      const std::optional<Placement>& placement) {
+                                      const std::optional<Placement>& placement,
+                                      std::int64_t other_gpus) {
   OpenScenario open{.scenario = completed(ScenarioReader(root, library, placement, num_gpus).read(),
-                                          library, true),
+                                          library, true, other_gpus),
                     .has_plan = root.member("plan").has_value()};
   if (num_gpus > 0 && open.scenario.plan.world_size() != num_gpus) open.has_plan = false;
   open.scenario.newer_stack = newer_stack(open.scenario, library);

@@ -26,9 +26,10 @@ Scenario read_scenario_files(const JsonValue& root, const Library& library,
 Scenario read_scenario_without_workload(const JsonValue& root, const Library& library);
 
 /// Reads as read_scenario_files() does, but the plan may be missing. A nonzero `num_gpus` replaces
-/// the scenario's.
+/// the scenario's. The job also has `other_gpus` outside its plan, as for the generation of RL.
 OpenScenario read_open_scenario_files(const JsonValue& root, const Library& library,
                                       std::int64_t num_gpus = 0,
-                                      const std::optional<Placement>& placement = std::nullopt);
+                                      const std::optional<Placement>& placement = std::nullopt,
+                                      std::int64_t other_gpus = 0);
 
 }  // namespace stepcast

@@ -84,9 +84,7 @@ std::vector<Link> links_of_node(const Node& node, const NodeWiring& wiring) {
     links.push_back({LinkKind::kSlotUp, node.slot_bandwidth});
     links.push_back({LinkKind::kSlotDown, node.slot_bandwidth});
   }
-  const double line = node.nic_bandwidth.value(), filled = node.filled_line_rate.value();
-  BytesPerSec rate(filled > 0 && line > filled ? std::sqrt(line * filled) : line);
-  if (!node.gpudirect_rdma && node.nics > 0) rate = std::min(rate, nic_rate_through_host(node));
+  const BytesPerSec rate = nic_rate(node);
   for (std::int64_t nic = 0; nic < node.nics; ++nic) {
     links.push_back({LinkKind::kNicUp, rate});
     links.push_back({LinkKind::kNicDown, rate});
@@ -137,6 +135,12 @@ std::int64_t nic_of_stripe(const Node& node, std::int64_t gpu, std::int64_t stri
 }
 
 }  // namespace
+
+BytesPerSec nic_rate(const Node& node) {
+  const double line = node.nic_bandwidth.value(), filled = node.filled_line_rate.value();
+  const BytesPerSec rate(filled > 0 && line > filled ? std::sqrt(line * filled) : line);
+  return node.gpudirect_rdma || node.nics == 0 ? rate : std::min(rate, nic_rate_through_host(node));
+}
 
 Fabric::Fabric(const Topology& topology, std::int64_t num_gpus)
     : num_gpus_(num_gpus), generation_(topology.device.generation) {

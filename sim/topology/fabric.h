@@ -245,4 +245,8 @@ class Fabric {
   std::vector<Seat> seats_;  ///< by GPU, to the end of the last node
 };
 
+/// Returns the bandwidth that one NIC of `node` delivers: less than its line rate over sockets, or
+/// without GPUDirect RDMA.
+BytesPerSec nic_rate(const Node& node);
+
 }  // namespace stepcast

@@ -77,7 +77,9 @@ RlScenario read_rl_scenario(const JsonValue& root, const Library& library) {
       parse_json(R"({"training": {"global_batch_size": 1, "seq_len": 1024}})", file_of(root))
           .root();
   Scenario& trainer = scenario.trainer =
-      read_open_scenario_files(root.over(any_batch, {"rl"}), library, gpus).scenario;
+      read_open_scenario_files(root.over(any_batch, {"rl"}), library, gpus, {},
+                               scenario.rl.pool_gpus)
+          .scenario;
   scenario.has_plan = root.member("plan").has_value();
   check_model_and_cluster(root, scenario, problems);
   problems.raise_if_any();

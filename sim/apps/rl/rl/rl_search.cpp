@@ -253,9 +253,17 @@ class RlSizeSearch {
       changes.push_back("topology=" + comparison_.offers[offer].topology);
     RlScenario scenario = load_rl_scenario(question_.scenario, library_, changes);
     if (gpus == 0) return scenario;
-    if (scenario.rl.pool_gpus > 0) scenario.rl.pool_gpus = std::max<std::int64_t>(gpus / 2, 1);
-    scenario.trainer.num_gpus = gpus - scenario.rl.pool_gpus;
-    return scenario;
+    if (scenario.rl.pool_gpus > 0 && gpus == 1) {  // answer() refuses it
+      scenario.rl.pool_gpus = 1;
+      scenario.trainer.num_gpus = 0;
+      return scenario;
+    }
+    // The counts decide which of NCCL's variables apply, so the scenario is loaded with them.
+    changes.push_back("num_gpus=" + std::to_string(gpus));
+    if (scenario.rl.pool_gpus > 0)
+      changes.push_back("rl.generation.gpus=" +
+                        std::to_string(std::max<std::int64_t>(gpus / 2, 1)));
+    return load_rl_scenario(question_.scenario, library_, changes);
   }
 
   void answer(const RlScenario& scenario, ClusterAnswer& answer) const {

@@ -4,6 +4,8 @@
 #include <cmath>
 #include <numeric>
 
+#include "sim/topology/fabric.h"
+
 namespace stepcast {
 namespace {
 
@@ -22,7 +24,7 @@ Seconds least_sync_time(const RlScenario& scenario, const Decoder& decoder) {
           ? 0
           : std::min(static_cast<double>(node.gpus) / static_cast<double>(holders), 1.0);
   return decoder.weights() * std::min(engine.tp, node.gpus) /
-         (node.nic_bandwidth * static_cast<double>(node.nics)) * (1 - local);
+         (nic_rate(node) * static_cast<double>(node.nics)) * (1 - local);
 }
 
 }  // namespace
