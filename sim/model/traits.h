@@ -132,6 +132,7 @@ struct Traits {
   bool expert_modules = false;
   bool eager_ring = false;
   bool shifted_logits = false;
+  bool evaluation_logits = false;
   bool tower_input_gradients = false;
   bool tower_window_loop = false;
   bool efficient_attention = false;

@@ -56,6 +56,8 @@ class Deepspeed(unittest.TestCase):
         self.assertEqual(evaluation("epoch") - evaluation("epoch --per_device_eval_batch_size 2"), 6 * 256 * 1282560)
         for flags in "no", "steps --per_device_eval_batch_size 1", "steps --use_liger_kernel True":
             self.assertEqual(evaluation(flags), 0)
+        # This key dates the run to releases in which Liger skips the logits only in training.
+        self.assertGreater(evaluation("steps --use_liger_kernel True --overwrite_output_dir"), 8 * 256 * 1282560)
 
     def test_offload_on_a_part_of_a_node_is_offered_the_whole_host(self) -> None:
         # The optimizer alone has 12 bytes per parameter, or 96 GB, and an eighth of the host has 64 GB.

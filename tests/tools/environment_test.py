@@ -123,10 +123,22 @@ class Environment(unittest.TestCase):
         self.assertNotIn("NCCL_API_TOKEN", script)
         self.stepcast("predict run.json --set environment.NCCL_A;B=1", 3)
 
+    def test_a_launcher_on_parts_of_two_nodes_uses_the_network(self) -> None:
+        command = MEGATRON.replace("--nproc_per_node 8", "--nproc_per_node 4")
+        self.assertGreater(self.step("NCCL_IB_DISABLE=1", command=command), 1.2 * self.step("", command=command))
+
+    def test_separate_generation_gpus_get_their_weights_over_the_job_s_network(self) -> None:
+        job = "predict --rl --model qwen2.5-7b --topology a100 --gpus 16 --generation-gpus 8 --json"
+        usual, slow = (json.loads(self.stepcast(job + flags).stdout)["expected_step_time_s"]
+                       for flags in ("", " --set environment.NCCL_IB_DISABLE=1 --set environment.NCCL_SOCKET_IFNAME=eth0"))
+        self.assertGreater(slow, usual)
+        self.stepcast("search --rl --model qwen2.5-0.5b --topologies h100 --tokens 20M --generation-gpus 4")
+
     def test_the_verdict_covers_the_evaluation(self) -> None:
         # 16 x 4,096 x 151,936 logits of 10 bytes are 93 GiB.
         self.import_script("", 1, TRAINER + " --eval_strategy epoch --per_device_eval_batch_size 16")
         self.assertIn("peak in the evaluation of 16 samples", self.stepcast("predict run.json", 4).stderr)
+        self.assertIn("--set eval_batch_size=1", self.stepcast("memory run.json").stdout)
         self.stepcast("predict run.json --set eval_batch_size=2")
         self.import_script("", 1, TRAINER + " --eval_strategy epoch --predict_with_generate True")
         self.assertIn("eval_batch_size", (self.folder / "run.json").read_text())

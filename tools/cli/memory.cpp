@@ -31,10 +31,9 @@ constexpr Mode kCapturedMemory = {
     .unused_job_flags = "--price --allowance --tokens --epochs --samples"};
 
 /// `search` is the command that looks for a plan, or empty if the job needs none.
-Document with_next_command(Document document, const std::vector<std::string>& search,
-                           const Options& options) {
-  add_next_command(document, search.empty() ? "Predict the step" : "Find a plan",
-                   search.empty() ? job_command("predict", options, true) : search, "--verbose");
+Document with_next_command(Document document, const char* purpose,
+                           const std::vector<std::string>& next) {
+  add_next_command(document, purpose, next, "--verbose");
   return document;
 }
 
@@ -49,8 +48,8 @@ int memory_command(const MemoryArguments& arguments, const Options& options) {
     const RlScenario scenario = with_tokens(workload, arguments.scenario.tokens()).rl();
     const RlPrediction prediction = predict_rl_with_progress(scenario);
     const auto document = [&](Detail detail) {
-      return with_next_command(rl_memory_document(scenario, prediction, detail),
-                               job_command("search", options, false), options);
+      return with_next_command(rl_memory_document(scenario, prediction, detail), "Find a plan",
+                               job_command("search", options, false));
     };
     print_answer(rl_answer(scenario, prediction, document), arguments);
     return 0;
@@ -79,11 +78,19 @@ int memory_command(const MemoryArguments& arguments, const Options& options) {
     print_note(warning_note(
         "run_fits",
         "the job has a measured step time, so its run may have had a setting that saves memory"));
-  std::vector<std::string> search;
-  if (report.fit == Fit::kDoesNotFit && !scenario.recorded && !unsearchable_field(scenario))
-    search = plan_search_command(options, scenario.training.global_batch_size);
+  const char* purpose = "Predict the step";
+  std::vector<std::string> next = job_command("predict", options, true);
+  const bool fails = report.fit == Fit::kDoesNotFit;
+  if (fails && report.memory[report.fullest_stage].peaks_in_evaluation() &&
+      scenario.eval_batch_size > 1) {
+    purpose = "Try a smaller evaluation batch";
+    next.insert(next.end(), {"--set", "eval_batch_size=1"});
+  } else if (fails && !scenario.recorded && !unsearchable_field(scenario)) {
+    purpose = "Find a plan";
+    next = plan_search_command(options, scenario.training.global_batch_size);
+  }
   const auto document = [&](Detail detail) {
-    return with_next_command(memory_document(scenario, report, detail), search, options);
+    return with_next_command(memory_document(scenario, report, detail), purpose, next);
   };
   print_answer({.schema = "stepcast.memory/2",
                 .figures = memory_figures(scenario, report),

@@ -185,6 +185,10 @@ constexpr FieldRow<Traits> kTraitFields[] = {
                                    "The loss holds 2 more bytes per logit, as in Transformers "
                                    "until 4.48, which copies the logits to shift them")
         .affects(kStackSwitch),
+    field<&Traits::evaluation_logits>("evaluation_logits",
+                                      "An evaluation holds all logits although the loss is "
+                                      "chunked, as with Liger until Transformers 5.14")
+        .affects(kStackSwitch),
     field<&Traits::tower_input_gradients>("tower_input_gradients",
                                           "With activation checkpointing, a frozen vision tower "
                                           "has a backward pass too, as in Transformers 5")

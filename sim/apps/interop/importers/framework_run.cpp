@@ -336,6 +336,12 @@ std::string scenario_text(FrameworkRun run, const FrameworkOptions& options) {
   else
     json.value(options.topology);
   json.member("num_gpus", run.num_gpus);
+  if (run.gpus_per_node > 0) {
+    json.key("placement");
+    json.begin_object(JsonWriter::Layout::kOneLine);
+    json.member("gpus_per_node", run.gpus_per_node);
+    json.end_object();
+  }
   write_stack_of(json, run);
   json.key("plan");
   write_plan(json, plan);

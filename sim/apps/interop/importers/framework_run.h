@@ -144,6 +144,7 @@ struct FrameworkRun {
   std::string release;
   std::string imported_from;                       ///< see Scenario::imported_from
   std::map<std::string, std::string> environment;  ///< the variables that its script exports
+  std::int64_t gpus_per_node = 0;                  ///< see Placement::gpus_per_node
   std::int64_t eval_batch_size = 0;                ///< see Scenario::eval_batch_size
 };
 

@@ -73,21 +73,27 @@ FlagList megatron_input_flags(RunInput& input) {
   return megatron_command_flags(input.own_log->megatron_command, input.settings, input.file);
 }
 
-/// Adds a note if the launcher spreads its `gpus` over another number of `nodes` than the scenario,
-/// which fills each node. A rack is one node here and many hosts to a launcher, so it gets none.
-void note_launcher_nodes(std::int64_t nodes, std::int64_t gpus, RunInput& input) {
+/// Spreads the run's GPUs over the launcher's `nodes`, or adds a note if the topology's nodes
+/// cannot hold them so. A rack is one node here and many hosts to a launcher, so it is filled.
+void place_on_launcher_nodes(std::int64_t nodes, FrameworkRun& run, RunInput& input) {
+  const std::int64_t gpus = run.num_gpus;
   if (nodes == 0 || gpus <= 1) return;
   constexpr std::int64_t kMaxHostGpus = 16;
   const Library& library = *input.options.library;
   const std::int64_t size =
       load_topology(machine_for(input.options.topology, gpus, library), library).node.gpus;
   if (size > kMaxHostGpus || (gpus + size - 1) / size == nodes) return;
-  input.assumed.push_back(assumption_note(
-      "launcher_nodes",
-      "the " + std::to_string(gpus) + " GPUs fill nodes of " + std::to_string(size) +
-          ", although the launcher has " + counted(nodes, "node") +
-          "; the scenario's placement.gpus_per_node or another --topology changes that",
-      {{"nodes", std::to_string(nodes)}}, "--topology"));
+  if (gpus % nodes == 0 && gpus / nodes < size) {
+    run.gpus_per_node = gpus / nodes;
+    for (FrameworkRun& other : run.other_releases) other.gpus_per_node = run.gpus_per_node;
+    return;
+  }
+  input.assumed.push_back(
+      assumption_note("launcher_nodes",
+                      "the " + std::to_string(gpus) + " GPUs fill nodes of " +
+                          std::to_string(size) + ", although the launcher has " +
+                          counted(nodes, "node") + "; another --topology changes that",
+                      {{"nodes", std::to_string(nodes)}}, "--topology"));
 }
 
 FrameworkRun read_megatron_input(RunInput& input) {
@@ -99,10 +105,10 @@ FrameworkRun read_megatron_input(RunInput& input) {
                       *input.options.library);
   FrameworkRun run = read_megatron_flags(flags);
   if (input.options.num_gpus == 0)
-    note_launcher_nodes(
+    place_on_launcher_nodes(
         flags.whole("--nnodes",
                     flags.has("--world-size") || !flags.has("--nproc-per-node") ? 0 : 1),
-        run.num_gpus, input);
+        run, input);
   return run;
 }
 
@@ -324,7 +330,7 @@ FrameworkRun read_fine_tuning_input(RunInput& input) {
         "the run uses ZeRO-3 without offload, because total_flos counts almost no parameters",
         {{"zero_stage", "3"}}, "--set"));
   }
-  note_launcher_nodes(nodes, run.num_gpus, input);
+  place_on_launcher_nodes(nodes, run, input);
   run.environment = described.environment;
   if (described.threads > 0 && run.plan.replicas.offload != Offload::kNone) {
     run.integer_traits.emplace_back("omp_num_threads", described.threads);

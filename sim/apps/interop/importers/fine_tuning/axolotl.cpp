@@ -120,7 +120,7 @@ void read_axolotl_batching(Config& config, FineTune& tune) {
 void read_axolotl_data(Config& config, FineTune& tune) {
   tune.held_out = config.number("val_set_size", 0);
   if (tune.held_out > 0 || config.has_below("test_datasets."))
-    tune.eval_batch_size = config.count("eval_batch_size", 0);
+    tune.eval_batch_size = config.count("eval_batch_size", config.count("micro_batch_size", 1));
   std::vector<bool> splits;
   for (int i = 0; config.has("datasets." + std::to_string(i) + ".path"); ++i) {
     Config data = config.below("datasets." + std::to_string(i) + ".");

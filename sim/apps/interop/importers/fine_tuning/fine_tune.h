@@ -59,6 +59,7 @@ struct FineTune {
   double held_out = 0;
   /// The evaluation batch size per GPU, or 0 if the run has no evaluation.
   std::int64_t eval_batch_size = 0;
+  bool evaluation_logits = false;  ///< Liger's loss skips the logits only in training.
 
   /// The config key that selects quantized base weights; empty if not quantized.
   std::string quantized_by = {};

@@ -418,9 +418,11 @@ FrameworkRun finished_run(Config& config, FineTune& tune, DataSetOnce& data_set)
   finish_lengths(data, tune);
   finish_run_length(data, tune);
   finish_packages(tune);
-  // One sample needs less than a training step, and Unsloth's loss never holds all logits.
-  if (tune.eval_batch_size > 1 && run.stack != "unsloth")
+  // One sample needs less than a training step with all logits. Unsloth's loss never holds them.
+  const bool adds_logits = tune.evaluation_logits && is_chunked(training.loss);
+  if (tune.eval_batch_size > (adds_logits ? 0 : 1) && run.stack != "unsloth")
     run.eval_batch_size = tune.eval_batch_size;
+  if (adds_logits && run.eval_batch_size > 0) tune.set_switch("evaluation_logits", true);
   training.global_batch_size = 0;
   run.plan.says_recompute = true;
   if (tune.has_adapters()) training.adapters = std::make_shared<const Adapters>(tune.adapters);

@@ -121,6 +121,7 @@ void read_trainer_kernels(Config& config, const TrainerDialect& dialect, FineTun
                       tune);
     if (!kernels.on("rms_norm", true) || !kernels.on("swiglu", true) || !kernels.on("rope", true))
       tune.leave_out("liger_kernel_config: the time and memory of the kernels that it turns off");
+    tune.evaluation_logits = !tune.releases.has(Change::kLigerEvaluation);
     kernels.raise_problems();
   }
   if (config.choice("attn_implementation", kUnfusedAttention))
@@ -289,6 +290,7 @@ void read_experts_implementation(Config& config, const std::string& key, FineTun
 
 void use_liger_kernels(Loss loss, FineTune& tune) {
   tune.run.stack = "transformers-liger";
+  tune.evaluation_logits = true;
   tune.run.training.loss = loss;
   const bool trains_head =
       !tune.has_adapters() || std::ranges::count(tune.adapters.also_trained, "head") > 0;

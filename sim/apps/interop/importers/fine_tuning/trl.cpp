@@ -226,6 +226,14 @@ void read_trl(Config& config, FineTune& tune) {
   read_trainer_arguments(
       config, {.checkpoints = releases.has(Change::kTrlCheckpointing), .bf16 = !is_old}, tune);
   read_quantized_dtypes(config, is_dpo, tune);
+  tune.evaluation_logits &= !is_dpo && !releases.has(Change::kTrlDpoRewritten);
+  if (training.loss == Loss::kChunkedNll && releases.is_stated_before(Change::kChunkedNll) &&
+      tune.uses_fsdp(2) && tune.run.plan.replicas.reshard_after_forward && tune.num_gpus() > 1)
+    config.refuse("loss_type",
+                  " = chunked_nll is not supported before TRL 1.7 with FSDP2's "
+                  "reshard_after_forward: each chunk gathers the output matrix again, which makes "
+                  "a step up to 50 % longer (huggingface/trl pull request 6077); upgrade TRL, or "
+                  "use nll");
   // Under ZeRO-3, the trainers leave adapters in the model's dtype, and force reentrant
   // checkpoints.
   if (tune.uses_zero_3() && tune.has_adapters()) {

@@ -38,6 +38,7 @@ constexpr ChangeRow kChanges[] = {
     {Change::kChunkedNll, kTrl, {1, 7}, 202606},
     {Change::kZero3KeepsDtypes, kDeepspeed, {0, 19, 2}, 202606},
     {Change::kPinnedOffload, kDeepspeed, {0, 19, 5}, 202608},
+    {Change::kLigerEvaluation, kTransformers, {5, 15}, 202608},
     {Change::kAxolotlFsdp2, kAxolotl, {0, 20}, 202609},
     {Change::kTrlFusedHead, kTrl, {1, 15}, 202610},
 };
@@ -119,6 +120,11 @@ bool Releases::has(Change change) const {
     return stated->second >= row.since;
   if (num_changes_) return &row < kChanges + *num_changes_;
   return month_.value_or(kUsualMonth) >= row.month;
+}
+
+bool Releases::is_stated_before(Change change) const {
+  return versions_.contains(std::ranges::find(kChanges, change, &ChangeRow::change)->package) &&
+         !has(change);
 }
 
 std::optional<Note> Releases::note() const {

@@ -32,11 +32,13 @@ enum class Change : std::uint8_t {
   /// the default.
   kTransformers5,
   /// DPO no longer casts a quantized model's embedding and head to fp32, and ignores padding_free.
+  /// SFT tells Liger to skip the logits in an evaluation.
   kTrlDpoRewritten,
   kAxolotlKernelDropout,  ///< Axolotl's fused kernels are the default with dropout too.
   kChunkedNll,            ///< SFT computes its loss in chunks.
   kZero3KeepsDtypes,      ///< DeepSpeed's ZeRO-3 no longer casts fp32 adapters to 16 bits.
   kPinnedOffload,         ///< DeepSpeed pins offloaded state by default.
+  kLigerEvaluation,       ///< The Trainer tells Liger to skip the logits in an evaluation.
   kAxolotlFsdp2,          ///< Axolotl has only FSDP2.
   kTrlFusedHead,          ///< Neither SFT nor DPO holds all logits, whatever loss_type says.
   kPackedMask,            ///< SDPA gets a mask between the samples of a packed row.
@@ -55,6 +57,8 @@ class Releases {
   Releases(PackageVersions versions, const FlagList& config, bool keeps_old_keys);
 
   bool has(Change change) const;
+  /// Returns whether the run states a release of the change's package that is older than it.
+  bool is_stated_before(Change change) const;
 
   /// Returns the note that tells which releases apply and why, or nothing for the current ones.
   std::optional<Note> note() const;
