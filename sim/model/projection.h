@@ -42,6 +42,7 @@ struct Projection {
   std::string names = {};
   /// The matrix holds further rows of an earlier matrix's module, so both share LoRA's matrix A.
   bool continues_module = false;
+  bool splits_inputs = false;  ///< Tensor parallelism shards the matrix along its input features.
 };
 
 }  // namespace stepcast

@@ -23,21 +23,15 @@ void check_sparse_sides(const Model& model, const Plan& plan, std::vector<Proble
                                               "; change plan.tp, or leave it out"});
 }
 
-/// Returns the number of ranks that split each row of a projection's matrix.
-std::int64_t ranks_along_row(const Projection& projection, const Plan& plan) {
-  using enum Projection::Kind;
-  if (projection.kind != kAttentionOutput && projection.kind != kDown) return 1;
-  return projection.routed ? ExpertGrid(plan).tensor_ranks : plan.tp;
-}
-
 void check_scale_group(const Model& model, const Plan& plan, std::int64_t group,
                        std::vector<Problem>& problems) {
   for (const PartGraph& kind : parts_of(model).kinds) {
     const OperatorGraph graph = kind({.seq_len = 1, .padded_vocab = model.vocab_size});
     for (const Operator& op : graph.operators) {
       if (op.projection.kind == Projection::Kind::kNone) continue;
-      const std::int64_t columns =
-          graph.weights[op.weights.front()].shape.columns / ranks_along_row(op.projection, plan);
+      const std::int64_t ranks = op.projection.routed ? ExpertGrid(plan).tensor_ranks : plan.tp;
+      const std::int64_t columns = graph.weights[op.weights.front()].shape.columns /
+                                   (op.projection.splits_inputs ? ranks : 1);
       if (columns % group != 0)
         return problems.push_back({.path = "training.fake_quantization.group",
                                    .message = "= " + std::to_string(group) + " must divide the " +

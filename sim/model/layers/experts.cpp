@@ -672,7 +672,8 @@ class ExpertLayer {
     const TensorId y = graph_.activation(name, held_ * rows * out);
     const Layout inputs = stacked(held_, rows, in), outputs = stacked(held_, rows, out);
     Operator op{.name = name, .inputs = {x}, .outputs = {y}, .saved = {x}};
-    op.projection = {.kind = projection, .routed = true};
+    op.projection = {
+        .kind = projection, .routed = true, .splits_inputs = projection == Projection::Kind::kDown};
     op.filled = static_cast<double>(token_ranks_ * tokens_ * experts_.per_token) /
                 static_cast<double>(sent_rows());
     const auto add_weight = [&](const char* what, WeightShape of) {

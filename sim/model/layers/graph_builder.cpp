@@ -227,7 +227,9 @@ TensorId GraphBuilder::linear(const Linear& layer) {
               .inputs = {layer.input},
               .saved = {layer.input},
               .submodule = layer.submodule,
-              .projection = {.kind = layer.projection, .names = layer.names}};
+              .projection = {.kind = layer.projection,
+                             .names = layer.names,
+                             .splits_inputs = layer.split == SplitAxis::kColumns}};
   if (layer.projection == Projection::Kind::kNone && !layer.names.empty())
     op.projection.kind = Projection::Kind::kOther;
   for (std::size_t i = 0; i < layer.apart.size(); ++i)

@@ -7,6 +7,7 @@
 #include "sim/base/plain_text.h"
 #include "sim/model/composition.h"
 #include "sim/model/parts.h"
+#include "sim/plan/expert_grid.h"
 #include "sim/plan/job_kernels.h"
 #include "sim/plan/microbatches.h"
 #include "sim/plan/rules/compatibility.h"
@@ -116,10 +117,12 @@ class PlanCheck {
                 std::string(rule->source) + "); " + std::string(rule->fix));
     if (const ExpertPlan& experts = plan_.experts;
         traits_.expert_kernel == ExpertKernel::kFusedDispatch && experts.ranks > 1 &&
-        (experts.ranks > topology_.node.gpus ||
-         (experts.tensor_ranks > 0 ? experts.tensor_ranks : plan_.tp) > 1))
+        (experts.ranks > topology_.node.gpus || ExpertGrid(plan_).tensor_ranks > 1 ||
+         experts.dispatcher == ExpertPlan::Dispatcher::kAllGather))
       add("plan.ep",
-          "= " + text(experts.ranks) + " with fused_dispatch needs etp = 1, and at most the " +
+          "= " + text(experts.ranks) +
+              " with fused_dispatch needs etp = 1, another dispatcher than all_gather, and at most "
+              "the " +
               text(topology_.node.gpus) +
               " GPUs of an NVLink domain; change them, or set stack.experts to another kernel");
     if (traits_.attn_implementation != AttentionApi::kFlash) return;
