@@ -230,6 +230,7 @@ void FrameworkCheck::check_pretraining_layers() {
   reject_if(model_.embedding_norm, "model.embedding_norm", kNoSuchLayers);
   reject_if(!model_.final_norm, "model.final_norm", kNoSuchLayers);
   reject_if(model_.token_types > 0, "model.token_types", kNoSuchLayers);
+  reject_if(model_.num_labels > 0, "model.num_labels", kNoSuchLayers);
   reject_if(model_.pooler, "model.pooler", kNoSuchLayers);
   reject_if(model_.mlm_head, "model.mlm_head", kNoSuchLayers);
   reject_if(model_.nsp_head, "model.nsp_head", kNoSuchLayers);

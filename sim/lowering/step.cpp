@@ -290,6 +290,7 @@ std::string Step::why_timing_only() const {
   }
   if (std::string why = why_adapters_are_timing_only(*this); !why.empty()) return why;
   if (std::string why = why_lengths_are_timing_only(*this); !why.empty()) return why;
+  if (model.num_labels > 0) return "the data has no labels for num_labels; remove it";
   if (model.logit_softcapping)
     return "logit soft-capping has no executable kernel; set logit_softcapping of the model to "
            "false";

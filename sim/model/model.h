@@ -103,6 +103,7 @@ struct Model {
   bool parallel_block = false;         ///< Attention and MLP read the result of one norm (Cohere).
   bool attention_output_bias = false;  ///< a bias of that projection even without `linear_bias`
   bool logits_bias = false;
+  std::int64_t num_labels = 0;  ///< The head scores this many labels; 0: the vocabulary.
   /// The router, the routed experts and the shared expert have norms of their own (Gemma 4).
   bool moe_branch_norms = false;
   /// A vision tower, which only the functions of vision_tower.h make a part of the model.
@@ -133,6 +134,8 @@ struct Model {
 
   /// Returns the generic block of that name, or null.
   const GenericBlock* block(std::string_view block_name) const;
+  /// Returns the number of logits of a token, before any padding.
+  std::int64_t num_logits() const { return num_labels > 0 ? num_labels : vocab_size; }
   bool has_sparse_attention() const { return indexer.is_used() || grouped_output.is_used(); }
   /// Returns whether norms scale by 1 + weight. Among the families with fp32 norms, Gemma (GELU)
   /// and Qwen3-Next (gated attention) do, but OLMo and gpt-oss do not.
@@ -172,7 +175,8 @@ Flops training_flops(const Model& model, std::int64_t seq_len, std::int64_t sequ
 
 /// Reads one model object, ours or the config.json of Hugging Face (huggingface.h); every mistake
 /// goes to `problems`. What is returned after a mistake is harmless, and is not to be used.
-Model read_model(JsonValue value, Problems& problems);
+/// Without `may_describe`, a config.json that needs the describer is such a mistake.
+Model read_model(JsonValue value, Problems& problems, bool may_describe = true);
 
 /// Writes every field as read_model() reads it.
 void write_model(JsonWriter& json, const Model& model);

@@ -300,6 +300,10 @@ constexpr FieldRow<Model> kModelFields[] = {
         "tied_embeddings", "The logits use the word embedding; `false` adds an output matrix")
         .always_written(),
     field<&Model::logits_bias>("logits_bias", "The logits have a bias (Phi-2)"),
+    field<&Model::num_labels>("num_labels",
+                              "The head scores this many labels for each token in place of the "
+                              "vocabulary, as in a reward model; needs `tied_embeddings` false")
+        .range(0, kMaxRows),
     custom_field<Model>(
         "modules",
         "The linear modules in Transformers that differ from Llama's, such as `qkv_proj`. "

@@ -26,6 +26,10 @@ void check_head(Fields& fields, const Model& model) {
   if (model.masked_token_fraction < 1 && !model.mlm_head)
     fields.reject("masked_token_fraction",
                   "requires a masked-LM head; set mlm_head to true, or remove the field");
+  if (model.num_labels > 0 && (model.tied_embeddings || model.more_predictions > 0))
+    fields.reject("num_labels",
+                  "replaces the logits over the vocabulary; set tied_embeddings to false, and "
+                  "leave out mtp_num_layers");
   if (model.nsp_head && !model.pooler)
     fields.reject("nsp_head", "= true reads the pooler's output; set pooler to true as well");
   if (model.causal && (model.pooler || model.mlm_head))
@@ -35,7 +39,7 @@ void check_head(Fields& fields, const Model& model) {
 
 }  // namespace
 
-Model read_model(JsonValue value, Problems& problems) {
+Model read_model(JsonValue value, Problems& problems, bool may_describe) {
   const std::size_t problems_before = problems.all().size();
   const auto is_valid = [&] { return problems.all().size() == problems_before; };
   const bool is_composed = value.member("parts").has_value();
@@ -43,7 +47,7 @@ Model read_model(JsonValue value, Problems& problems) {
   Fields fields(is_config ? text_part(value) : value, problems);
   Model model;
   if (is_config) {
-    model = read_huggingface_model(value, fields, problems);
+    model = read_huggingface_model(value, fields, problems, may_describe);
   } else if (is_composed) {
     model.name = fields.text("name");
     fields.text("source", "");

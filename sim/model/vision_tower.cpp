@@ -135,6 +135,7 @@ class TowerComposer {
     begin_part("head", "lm_head");
     json_.member("from", "language");
     json_.member("tied_embeddings", model_.tied_embeddings);
+    if (model_.num_labels > 0) json_.member("num_labels", model_.num_labels);
     json_.member("final_norm", false);
     json_.end_object();
   }

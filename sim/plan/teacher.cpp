@@ -26,15 +26,15 @@ std::vector<Problem> check_teacher(const Model& model, const Plan& plan, const T
     add("teacher.model",
         "computes logits for different tokens than its student; both must read the same samples "
         "and texts");
-  if (teacher.vocab_size != model.vocab_size)
+  if (teacher.num_logits() != model.num_logits())
     add("teacher.model",
-        "has " + std::to_string(teacher.vocab_size) + " vocabulary entries, but the student has " +
-            std::to_string(model.vocab_size) +
+        "has " + std::to_string(teacher.num_logits()) +
+            " vocabulary entries, but the student has " + std::to_string(model.num_logits()) +
             "; distillation compares their logits, so use a teacher with the student's vocabulary");
   const bool runs = training.teacher->runs();
-  if (training.teacher->top_k > model.vocab_size)
+  if (training.teacher->top_k > model.num_logits())
     add("teacher.top_k", "= " + std::to_string(training.teacher->top_k) + " must be at most the " +
-                             std::to_string(model.vocab_size) +
+                             std::to_string(model.num_logits()) +
                              " vocabulary entries of the model; 64 is usual");
   if (runs && teacher.experts.are_used())
     add("teacher.model",

@@ -254,7 +254,8 @@ StageMemory described_stage(const Scenario& scenario, const Plan& plan, const Pr
 /// Returns the size of the logits of an evaluation, or 0 if the loss never holds all of them.
 Bytes evaluation_logits(const Scenario& scenario, const Plan& plan) {
   const Training& training = scenario.training;
-  if (scenario.eval_batch_size == 0 || scenario.recorded || is_chunked(training.loss))
+  if (scenario.eval_batch_size == 0 || scenario.recorded ||
+      (is_chunked(training.loss) && !scenario.traits.evaluation_logits))
     return Bytes(0);
   // Transformers' loss keeps the 16-bit logits (2 bytes), an fp32 copy (4 bytes) and the
   // log-softmax (4 bytes). An fp32 run needs no copy.
@@ -263,7 +264,7 @@ Bytes evaluation_logits(const Scenario& scenario, const Plan& plan) {
   const auto tokens = static_cast<double>(scenario.eval_batch_size * (has_pairs ? 2 : 1) *
                                           lowered_shape(plan, training).seq_len);
   return Bytes(
-      std::llround(bytes_per_logit * tokens * static_cast<double>(scenario.model.vocab_size) /
+      std::llround(bytes_per_logit * tokens * static_cast<double>(scenario.model.num_logits()) /
                    static_cast<double>(plan.tp * plan.cp)));
 }
 

@@ -17,7 +17,8 @@ auto load(const std::string& name_or_path, const Library& library, ShippedFile s
 }  // namespace
 
 Model load_model(const std::string& name_or_path, const Library& library) {
-  return load(name_or_path, library, &Library::model_file, read_model);
+  return load(name_or_path, library, &Library::model_file,
+              [](JsonValue value, Problems& problems) { return read_model(value, problems); });
 }
 
 Topology load_topology(const std::string& name_or_path, const Library& library) {

@@ -354,21 +354,27 @@ TEST(HuggingFaceConfig, ExpertsAreCheckedAndPlacedAsListed) {
             16 * 2048 + 15 * 3 * 2048 * 8192);
 }
 
-TEST(HuggingFaceConfig, WarnsOfAClassifierAndOfAnIgnoredLayerCount) {
-  const std::string classifier = R"(, "architectures": ["LlamaForSequenceClassification"])";
-  EXPECT_EQ(read(four_layers("llama", classifier)).warnings.size(), 1U);
+TEST(HuggingFaceConfig, WarnsOfAnIgnoredLayerCount) {
   EXPECT_EQ(
       read(four_layers("nemotron_h", R"(, "hybrid_override_pattern": "M-*")")).warnings.size(), 1U);
 }
 
 TEST(HuggingFaceConfig, TheNameOfAClassShowsWhetherItHasLogits) {
-  const auto warnings = [](const std::string& name) {
-    return read(four_layers("llama", R"(, "architectures": [")" + name + "\"]")).warnings.size();
+  const auto config = [](const std::string& name, const std::string& keys = "") {
+    return four_layers("llama", R"(, "architectures": [")" + name + "\"]" + keys);
   };
-  for (const char* name : {"MistralModel", "InternLM2ForRewardModel"})
-    EXPECT_EQ(warnings(name), 1U) << name;
-  for (const char* name : {"LlamaForCausalLM", "GPT2LMHeadCustomModel", "ChatGLMModel"})
-    EXPECT_EQ(warnings(name), 0U) << name;
+  for (const char* name : {"LlamaForCausalLM", "GPT2LMHeadCustomModel", "LlavaLlamaModel"})
+    EXPECT_EQ(read(config(name)).num_labels, 0) << name;
+  EXPECT_EQ(read(config("LlamaModel")).num_labels, 1);
+  EXPECT_EQ(read(config("LlamaModel")).warnings.size(), 1U);
+  EXPECT_EQ(read(config("LlamaModel", R"(, "auto_map": {"AutoModel": "a.B"})")).num_labels, 0);
+  EXPECT_EQ(read(config("LlamaForSequenceClassification")).num_labels, 2);
+  // A reward model has one row of 2,048 weights in place of the output matrix.
+  const std::string reward =
+      config("LlamaForSequenceClassification", R"(, "id2label": {"0": "a"})");
+  EXPECT_TRUE(read(reward).warnings.empty());
+  EXPECT_EQ(parameters(config("LlamaForCausalLM")) - parameters(reward),
+            (read(reward).vocab_size - 1) * 2048);
 }
 
 TEST(HuggingFaceConfig, DeepSeekVl2HasPlainAttentionWithoutMla) {

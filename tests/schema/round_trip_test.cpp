@@ -171,7 +171,7 @@ TEST(RoundTrip, OfAModel) {
       R"({"name": "m", "num_layers": 4, "hidden_size": 64, "num_heads": 4, "vocab_size": 64, )";
   RoundTrip<Model>{
       .table = model_fields(),
-      .read = read_model,
+      .read = [](JsonValue value, Problems& problems) { return read_model(value, problems); },
       .contexts = {sizes +
                        R"("max_positions": 4, "causal": false, "pooler": true, "mlm_head": true})",
                    sizes + R"("position_embedding": "none", "linear_bias": false, "num_experts": 16,
@@ -182,6 +182,7 @@ TEST(RoundTrip, OfAModel) {
                               "qk_rope_head_dim": 4, "v_head_dim": 4, "q_lora_rank": 4,
                               "index_n_heads": 4, "linear_num_key_heads": 4, "mamba_num_heads": 16,
                               "layers": [{"mixer": "gated_deltanet"}, {"mixer": "mamba2"}, {}]})",
+                   sizes + R"("position_embedding": "none", "tied_embeddings": false})",
                    sizes + R"("position_embedding": "none", "linear_num_key_heads": 4,
                               "layers": [{"mixer": "kda"}]})",
                    sizes + R"("position_embedding": "rotary", "num_kv_heads": 1, "q_lora_rank": 4,

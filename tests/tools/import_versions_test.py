@@ -59,6 +59,31 @@ class Versions(Imports):
             scenario = self.imported(SFT + "packing: true\n", "--versions", f"trl==0.19,transformers=={version}")
             self.assertEqual("dense_document_mask" in scenario["stack"], has_mask, version)
 
+    def test_a_release_that_gathers_the_head_for_each_chunk_is_refused(self) -> None:
+        (self.folder / "fsdp.yaml").write_text("distributed_type: FSDP\nnum_processes: 8\nfsdp_config:\n  fsdp_version: 2\n"
+                                               "  fsdp_auto_wrap_policy: TRANSFORMER_BASED_WRAP\n"
+                                               "  fsdp_reshard_after_forward: true\n")
+        chunked = SFT + "loss_type: chunked_nll\n"
+        run = self.run_import(chunked, "--with", "fsdp.yaml", "--versions", "trl==1.5.0")
+        self.assertEqual(run.returncode, 6, run.stderr)
+        self.assertIn("upgrade TRL", run.stderr)
+        self.imported(chunked, "--with", "fsdp.yaml", "--versions", "trl==1.7.0")
+        self.imported(SFT, "--with", "fsdp.yaml", "--versions", "trl==1.5.0")
+
+    def test_sft_trains_the_logits_of_a_checkpoint_without_a_head(self) -> None:
+        (self.folder / "config.json").write_text(json.dumps(
+            {"model_type": "bloom", "architectures": ["BloomModel"], "n_layer": 2, "hidden_size": 64, "n_head": 4,
+             "vocab_size": 512}))
+        self.assertNotIn("num_labels", json.dumps(self.imported(SFT, "--model", "./config.json")))
+
+    def test_a_saved_model_keeps_the_period_of_its_moe_layers_in_an_export(self) -> None:
+        (self.folder / "config.json").write_text(json.dumps(
+            {"model_type": "qwen3_moe", "hidden_size": 512, "num_hidden_layers": 4, "num_attention_heads": 8,
+             "intermediate_size": 1024, "num_experts": 8, "num_experts_per_tok": 2, "decoder_sparse_step": 2}))
+        self.stepcast("import", "auto", "config.json", "-o", "model.json")
+        run = self.stepcast(*"export launch --model ./model.json --topology h100 --gpus 2 --stack transformers".split())
+        self.assertIn('"decoder_sparse_step": 2', run.stdout, run.stderr)
+
     def test_a_patch_release_dates_the_other_packages(self) -> None:
         # Transformers 4.49 appeared on 2025-02-17, between DeepSpeed 0.16.3 and 0.16.4.
         for version, shifts_logits in (("0.16.3", True), ("0.16.7", False)):

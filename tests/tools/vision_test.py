@@ -43,6 +43,16 @@ class VisionLanguage(unittest.TestCase):
             with self.subTest(name):
                 self.assertIn(f'"parameters": {parameters}', run(f"check {ROOT}/models/{name}.json --json").stdout)
 
+    def test_a_reward_model_reads_images_and_scores_its_labels(self) -> None:
+        config = {"model_type": "qwen2_vl", "hidden_size": 256, "intermediate_size": 512, "num_hidden_layers": 2,
+                  "num_attention_heads": 2, "num_key_value_heads": 2, "vocab_size": 4096, "tie_word_embeddings": False,
+                  "id2label": {"0": "reward"}, "vision_config": {"depth": 2, "hidden_size": 256}}
+        counts = []
+        for head in "ConditionalGeneration", "SequenceClassification":
+            model = json.dumps({**config, "architectures": ["Qwen2VLFor" + head]}, separators=(",", ":"))
+            counts.append(self.answer(f"memory --model {model} {ONE_GPU} --images 1 --seq-len 2048")["parameters"])
+        self.assertEqual(counts[0] - counts[1], 4095 * 256)
+
     def test_assumed_images_are_stated(self) -> None:
         result = run(f"predict {QWEN} --lora --verbose")
         self.assertIn("--images 1 --image-pixels 451584", " ".join(result.stderr.split()))

@@ -45,7 +45,7 @@ LayerCounts counts_by_cost(const Model& model, std::int64_t parts) {
   const std::int64_t layers = model.num_layers;
   const std::vector<std::int64_t> costs = layer_costs(model);
   const std::int64_t total = std::accumulate(costs.begin(), costs.end(), std::int64_t{0}) +
-                             model.vocab_size * model.hidden_size;
+                             model.num_logits() * model.hidden_size;
   if (parts > layers + 1)
     throw Error(ErrorKind::kUnsupported, "a model of " + std::to_string(layers) +
                                              " layers and a head cannot be split into " +

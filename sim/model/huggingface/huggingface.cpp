@@ -7,6 +7,7 @@
 
 #include "sim/base/copy_json.h"
 #include "sim/base/plain_text.h"
+#include "sim/base/text_encoding.h"
 #include "sim/base/words.h"
 #include "sim/model/huggingface/describer.h"
 #include "sim/model/huggingface/hybrids.h"
@@ -138,8 +139,9 @@ void read_bert(HuggingFaceConfig& config, Model& model) {
   model.final_norm = false;
   model.embedding_norm = true;
   model.token_types = config.size("type_vocab_size", 2);
-  model.pooler = model.nsp_head = has_class(config, "*ForPreTraining");
-  model.mlm_head = model.pooler || has_class(config, "*ForMaskedLM");
+  model.nsp_head = has_class(config, "*ForPreTraining");
+  model.pooler = model.nsp_head || has_class(config, "BertModel *ForSequenceClassification");
+  model.mlm_head = model.nsp_head || has_class(config, "*ForMaskedLM");
   if (has_class(config, "*LMHeadModel"))
     config.reject_as_unsupported("architectures", "names a decoder, whose head is not modeled");
 }
@@ -245,6 +247,28 @@ Model read_described_model(const JsonValue& whole, Fields& fields, const Problem
   return {};
 }
 
+/// Gives a classifier or a reward model its labels in place of the vocabulary. A class without any
+/// head is an embedding model, whose loss on pooled states is as small as that of one label.
+void read_head(HuggingFaceConfig& config, Model& model) {
+  const bool scores = has_class(config, "*Classification *QuestionAnswering *RewardModel");
+  // Transformers names its class without a head after the model_type. Own code names any class so.
+  std::string bare = config.text("model_type", "") + "model";
+  std::erase(bare, '_');
+  const bool is_bare = std::ranges::any_of(
+      config.list("architectures"),
+      [&](const JsonValue& name) { return lower_case(json_or_text(name)) == bare; });
+  if (!scores && (!is_bare || config.value("auto_map"))) return;
+  const auto names = config.value("id2label");
+  const std::int64_t labels = names && names->is_object() ? std::ssize(names->keys()) : 2;
+  model.num_labels = scores ? config.size("num_labels", std::max<std::int64_t>(labels, 1)) : 1;
+  model.tied_embeddings = model.logits_bias = model.logit_softcapping = false;
+  if (!scores)
+    model.warnings.push_back({.path = "architectures",
+                              .message = "names a model without an output matrix; to train it as "
+                                         "a language model, remove this key",
+                              .code = "no_output_matrix"});
+}
+
 /// Returns the model_type of the text model. If a multimodal config gives no separate type for its
 /// text model, the type is derived from the top-level model_type.
 std::string type_of_text(const JsonValue& whole, Fields& fields) {
@@ -307,7 +331,8 @@ JsonValue text_part(const JsonValue& value) {
   return value;
 }
 
-Model read_huggingface_model(const JsonValue& whole, Fields& fields, Problems& problems) {
+Model read_huggingface_model(const JsonValue& whole, Fields& fields, Problems& problems,
+                             bool may_describe) {
   Model model;
   const bool is_nested = fields.value().path() != whole.path();
   Problems found;
@@ -315,7 +340,7 @@ Model read_huggingface_model(const JsonValue& whole, Fields& fields, Problems& p
   const std::string type = type_of_text(whole, own);
   const bool is_known = (type.empty() && !whole.member("model_type")) ||
                         read_known_model(whole, own, type, found, model);
-  if (is_known)
+  if (is_known || !may_describe)
     for (const Problem& problem : found.all()) problems.add(problem);
   else
     model = read_described_model(whole, fields, found, problems);
@@ -326,22 +351,13 @@ Model read_huggingface_model(const JsonValue& whole, Fields& fields, Problems& p
   if (model.experts.are_used()) check_experts(fields, model);
   Fields outer(whole, problems);
   HuggingFaceConfig top(outer, "");
-  const bool lacks_logits = has_class(top, "*Classification *QuestionAnswering") ||
-                            (model.causal && !is_nested && has_class(top, "*Model") &&
-                             !has_class(top, "*LMHead* *LMModel ChatGLM*"));
-  if (lacks_logits)
-    model.warnings.push_back(
-        {.path = "architectures",
-         .message =
-             "names a classifier or an embedding model, but it is simulated with logits over "
-             "its vocabulary, which take more time and memory",
-         .code = "model_key_not_modeled"});
   // Llama 4 contains a complete causal language model, which follows only its own flag.
   if (is_known && is_nested && top.value("tie_word_embeddings") &&
       top.text("model_type") != "llama4")
     model.tied_embeddings = outer.boolean("tie_word_embeddings") ||
                             (model.tied_embeddings && fields.has("tie_word_embeddings") &&
                              !is_listed(top.text("model_type"), kTiedByTopLevel));
+  read_head(top, model);
   model.name = name_of_checkpoint(whole);
   if (model.name.empty()) model.name = name_from_config_file(whole);
   if (model.name.empty()) model.name = type;

@@ -22,6 +22,7 @@ JsonValue text_part(const JsonValue& value);
 /// Keys that do not affect a training step are ignored.
 ///
 /// The describer reads what this reader does not know. Model::warnings lists all omissions.
-Model read_huggingface_model(const JsonValue& whole, Fields& fields, Problems& problems);
+Model read_huggingface_model(const JsonValue& whole, Fields& fields, Problems& problems,
+                             bool may_describe);
 
 }  // namespace stepcast

@@ -1,6 +1,7 @@
 // From the residual stream to the loss: final norm, BERT's extra heads, logits, cross entropy.
 #include <algorithm>
 #include <cmath>
+#include <utility>
 
 #include "sim/model/layers/layers.h"
 #include "sim/model/layers/preference_loss.h"
@@ -336,6 +337,14 @@ void add_logits_and_loss(GraphBuilder& graph, TensorId hidden_states) {
 }
 
 void add_lm_head(GraphBuilder& graph, TensorId input) {
+  if (graph.model().num_labels > 0) {
+    Model scorer = graph.model();
+    LocalShape shape = graph.shape();
+    scorer.vocab_size = std::exchange(scorer.num_labels, 0);
+    shape.padded_vocab = padded_vocabulary(scorer.vocab_size, 1, shape.tp);
+    const GraphBuilder::Scope scope(graph, scorer, shape);
+    return add_lm_head(graph, input);
+  }
   const Distillation& distillation = graph.shape().distillation;
   const bool teaches = distillation.role == Distillation::Role::kTeacher;
   // This loss comes first, so that its gradient is added to one that ranks have summed up already.

@@ -7,7 +7,8 @@ namespace stepcast {
 
 PartBuild read_lm_head(Fields& fields, Problems&) {
   Model model;
-  model.tied_embeddings = fields.boolean("tied_embeddings", true);
+  model.num_labels = fields.integer("num_labels", {.min = 0, .max = 1'000'000'000}, 0);
+  model.tied_embeddings = fields.boolean("tied_embeddings", true) && model.num_labels == 0;
   model.vocab_size = fields.integer("vocab_size", {.min = 0, .max = 1'000'000'000}, 0);
   model.norm = read_norm(fields);
   model.norm_bias = model.norm == Norm::kLayerNorm;
@@ -46,6 +47,7 @@ PartBuild read_lm_head(Fields& fields, Problems&) {
     }
     if (own.logit_softcapping)
       graph.notes().timing_only = "logit soft-capping has no executable kernel; remove it";
+    if (own.num_labels > 0) graph.notes().timing_only = "the data has no labels for num_labels";
     add_lm_head(graph, flow.tensor);
     graph.notes().can_split_context = true;
     if (own.vocab_size == words)

@@ -103,11 +103,11 @@ AssumedSetting assumed_attention(const Scenario& scenario) {
   const Traits& traits = scenario.traits;
   if (!traits.flash_attention && !traits.efficient_attention)
     return {"eager attention, which saves its scores", "SDPA: stack.attention=cudnn or efficient"};
-  if (scenario.model.attention_sinks && traits.attn_implementation == AttentionApi::kSdpa &&
-      !scenario.model.grouped_output.is_used())
+  AssumedSetting setting = slow_kernels(scenario, {KernelSite::kAttention});
+  if (setting.summary.empty() && scenario.model.attention_sinks &&
+      traits.attn_implementation == AttentionApi::kSdpa)
     return {"FlexAttention, since SDPA has no sinks",
             "Transformers' default: stack.attention=unfused"};
-  AssumedSetting setting = slow_kernels(scenario, {KernelSite::kAttention});
   setting.remark += or_for_buyer(or_for_form(": stack.attn_implementation"));
   return setting;
 }

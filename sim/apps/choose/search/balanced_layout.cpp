@@ -24,8 +24,9 @@ std::shared_ptr<const StagePlan> with_layout(const std::shared_ptr<const StagePl
 }  // namespace
 
 std::int64_t head_in_layers(const Model& model) {
-  const auto head = static_cast<double>(model.vocab_size * model.hidden_size);
-  const auto tables = (model.tied_embeddings ? 1 : 2) * head;
+  const auto head = static_cast<double>(model.num_logits() * model.hidden_size);
+  const double tables = static_cast<double>(model.vocab_size * model.hidden_size) +
+                        (model.tied_embeddings ? 0 : head);
   const double layer = (static_cast<double>(active_parameters(model)) - tables) /
                        static_cast<double>(model.num_layers + model.more_predictions);
   return model.more_predictions +

@@ -62,10 +62,11 @@ constexpr ConfigClass kConfigClasses[] = {
     {"qwen3", "head_dim attention_bias use_sliding_window sliding_window layer_types"},
     {"qwen2_moe",
      "head_dim qkv_bias=attention_bias num_experts num_experts_per_tok moe_intermediate_size "
-     "shared_expert_intermediate_size mlp_only_layers"},
+     "shared_expert_intermediate_size mlp_only_layers "
+     "decoder_sparse_step=interleave_moe_layer_step"},
     {"qwen3_moe",
      "head_dim attention_bias num_experts num_experts_per_tok moe_intermediate_size "
-     "mlp_only_layers"},
+     "mlp_only_layers decoder_sparse_step=interleave_moe_layer_step"},
     {"qwen3_5_text", "", kQwenNextKeys},
     {"qwen3_5_moe_text",
      "num_experts num_experts_per_tok moe_intermediate_size shared_expert_intermediate_size",
@@ -162,7 +163,10 @@ void add_layer_values(ConfigValues& values, const Scenario& scenario) {
   std::vector<std::string> types, blocks, mlps, rotary, dense;
   std::int64_t window = 0, chunk = 0;
   for (const LayerRun& layer : listed_layers_of(scenario.model)) {
-    if (!layer.experts) dense.push_back(std::to_string(types.size()));
+    // The dense layers between the MoE layers of a period are not listed.
+    const Experts& experts = scenario.model.experts;
+    if (!layer.experts && (experts.every == 1 || std::ssize(types) < experts.dense_layers))
+      dense.push_back(std::to_string(types.size()));
     types.emplace_back(transformers_layer_type(layer));
     blocks.emplace_back(nemotron_block_type(layer));
     mlps.emplace_back(layer.experts ? "sparse" : "dense");
@@ -297,15 +301,20 @@ std::vector<ConfigClass> classes_to_try(const Scenario& scenario) {
   return classes;
 }
 
-bool describes_model(const JsonValue& config, const Scenario& scenario) {
+bool describes_model(const JsonValue& config, const Scenario& scenario, bool may_describe) {
   Problems problems;
-  const Model model = read_model(config, problems);
+  const Model model = read_model(config, problems, may_describe);
   return problems.all().empty() && first_model_difference(scenario, model).empty();
 }
 
 }  // namespace
 
 std::string transformers_config(const Scenario& scenario, const std::string& own_config) {
+  if (scenario.model.num_labels > 0)
+    throw Error(ErrorKind::kUnsupported,
+                scenario.file +
+                    ": model.num_labels: the exported script trains a language model, "
+                    "not a classifier or an embedding model");
   if (!own_config.empty()) {
     const auto document = parse_json(own_config, "config.json");
     const JsonValue own = document.root();
@@ -316,7 +325,7 @@ std::string transformers_config(const Scenario& scenario, const std::string& own
       return !own.member("auto_map") ||
              (!family_named(*type) && !describe_config(own).member("error"));
     };
-    if (type && text_part(own).path() == own.path() && describes_model(own, scenario) &&
+    if (type && text_part(own).path() == own.path() && describes_model(own, scenario, true) &&
         is_built_in()) {
       JsonWriter json;
       copy_json(json, own);
@@ -333,10 +342,8 @@ std::string transformers_config(const Scenario& scenario, const std::string& own
                   .unsupported = true};
   for (const ConfigClass& type : classes_to_try(scenario)) {
     std::string text = config_text(type, values, scenario.model);
-    // With this key, a class that the built-in reader rejects does not start the describer.
-    const JsonValue config =
-        parse_json(R"({"auto_map": null,)" + text.substr(1), "config.json").root();
-    if (!describes_model(config, scenario)) continue;
+    const JsonValue config = parse_json(text, "config.json").root();
+    if (!describes_model(config, scenario, false)) continue;
     if (has_adapted_modules(config, scenario)) return text;
     problem.path = "training.adapters";
     problem.message =

@@ -138,7 +138,8 @@ Dtype sixteen_bits_of(const Device& device) {
 }  // namespace
 
 std::string why_not_decodable(const Model& model) {
-  if (!is_layer_stack(model) || !model.causal) return "it is not a causal language model";
+  if (!is_layer_stack(model) || !model.causal || model.num_labels > 0)
+    return "it is not a causal language model";
   if (model.blocks) return "it has generic blocks";
   return model.has_sparse_attention() ? "it has sparse attention" : "";
 }

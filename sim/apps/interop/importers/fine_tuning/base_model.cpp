@@ -52,6 +52,16 @@ void read_quantization(const JsonValue& model, const std::string& source, Config
                            checkpoint->format + ", which is not supported");
 }
 
+/// Gives `model` its logits, since these trainers build a language model from any checkpoint.
+void use_language_head(const JsonValue& config, Model& model) {
+  if (model.num_labels == 0) return;
+  Problems checked_before;
+  Model with_logits =
+      read_model(config.over(parse_json("{}", "").root(), {"architectures"}), checked_before);
+  with_logits.name = model.name;
+  model = std::move(with_logits);
+}
+
 /// Reads the config.json that the run's log prints. Returns false if it prints none.
 bool read_logged_model(Config& config, const std::string& key, FineTune& tune) {
   const LoggedModel& logged = tune.options.logged_model;
@@ -60,6 +70,7 @@ bool read_logged_model(Config& config, const std::string& key, FineTune& tune) {
   Problems problems;
   Model& model = tune.run.model = read_model(root, problems);
   problems.raise_if_any();
+  use_language_head(root, model);
   if (!logged.name.empty())
     model.name = logged.name;
   else if (!root.member("_name_or_path"))
@@ -79,7 +90,9 @@ void read_model_file(fs::path file, Config& config, const std::string& key, Fine
   const std::string path = file.has_parent_path() ? file.string() : "./" + file.string();
   tune.run.model = load_model(path, tune.library);
   tune.model_folder = fs::path(path).parent_path();
-  read_quantization(read_json_file(path).root(), path, config, key, tune);
+  const JsonValue root = read_json_file(path).root();
+  use_language_head(root, tune.run.model);
+  read_quantization(root, path, config, key, tune);
 }
 
 void use_shipped_model(const std::string& model, FineTune& tune) {
