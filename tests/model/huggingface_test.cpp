@@ -367,7 +367,9 @@ TEST(HuggingFaceConfig, TheNameOfAClassShowsWhetherItHasLogits) {
     EXPECT_EQ(read(config(name)).num_labels, 0) << name;
   EXPECT_EQ(read(config("LlamaModel")).num_labels, 1);
   EXPECT_EQ(read(config("LlamaModel")).warnings.size(), 1U);
-  EXPECT_EQ(read(config("LlamaModel", R"(, "auto_map": {"AutoModel": "a.B"})")).num_labels, 0);
+  EXPECT_EQ(read(config("LlamaModel", R"(, "auto_map": {"AutoModel": "a.B"})")).num_labels, 1);
+  EXPECT_EQ(read(config("LlamaBidirectionalModel")).warnings.size(), 1U);
+  EXPECT_TRUE(read(config("InternVLChatModel")).warnings.empty());
   EXPECT_EQ(read(config("LlamaForSequenceClassification")).num_labels, 2);
   // A reward model has one row of 2,048 weights in place of the output matrix.
   const std::string reward =

@@ -251,13 +251,19 @@ Model read_described_model(const JsonValue& whole, Fields& fields, const Problem
 /// head is an embedding model, whose loss on pooled states is as small as that of one label.
 void read_head(HuggingFaceConfig& config, Model& model) {
   const bool scores = has_class(config, "*Classification *QuestionAnswering *RewardModel");
-  // Transformers names its class without a head after the model_type. Own code names any class so.
-  std::string bare = config.text("model_type", "") + "model";
-  std::erase(bare, '_');
-  const bool is_bare = std::ranges::any_of(
-      config.list("architectures"),
-      [&](const JsonValue& name) { return lower_case(json_or_text(name)) == bare; });
-  if (!scores && (!is_bare || config.value("auto_map"))) return;
+  if (!scores && (!has_class(config, "*Model") || has_class(config, "*LMHead* *LMModel *Chat*")))
+    return;
+  // Transformers names its class without a head after the model_type. Any other class is unknown.
+  const auto plain = [](std::string name) { return std::erase(name, '_'), lower_case(name); };
+  const std::string bare = plain(config.text("model_type", "") + "model");
+  if (!scores && std::ranges::none_of(config.list("architectures"), [&](const JsonValue& name) {
+        return plain(json_or_text(name)) == bare;
+      }))
+    return model.warnings.push_back(
+        {.path = "architectures",
+         .message = "names an unknown class, which is simulated with logits over its vocabulary; "
+                    "for an embedding model, name the class without a head of its model_type",
+         .code = "model_key_not_modeled"});
   const auto names = config.value("id2label");
   const std::int64_t labels = names && names->is_object() ? std::ssize(names->keys()) : 2;
   model.num_labels = scores ? config.size("num_labels", std::max<std::int64_t>(labels, 1)) : 1;
