@@ -189,6 +189,8 @@ TEST(PriceLists, OnlyTheRowsThatAreValidTodayCount) {
         "date\n2,H200,2026-09-01\nN/A,H200,2026-10-01\n3,H100,20261001",
         "date\n2,H100,2026-10-15 09:00 AM\n3,H100,2026-10-15 03:00 PM",
         "valid_until\n2,H100,Sep 2026\n3,H100,Oct 2026", "Available GPUs\n2,H100,0\n3,H100,",
+        "date\n2,H100,2026-10-15 9:00 a.m.\n3,H100,2026-10-15 3:00 p.m.",
+        "Availability\n2,H100,Fully booked\n3,H100,Fully available",
         "Availability\n2,H100,No stock\n2,H100,Out of capacity\n2,H100,Not yet "
         "available\n3,H100,Limited availability only",
         "comment\n2,H100,Out of stock\n2,H100,currently unavailable\n3,H100,Sold in 8-GPU nodes",
@@ -244,6 +246,7 @@ TEST(PriceLists, WhatCannotBeReadIsRefusedWithItsLineAndValue) {
             ":2: discount = \"10% for 12 months\" depends on a term"},
            {"gpu,price,term,comment\nH100,2,on demand,3 month minimum",
             ":2: comment = \"3 month minimum\" contradicts"},
+           {"gpu,price,max_gpus\nH100,2,None", ":2: max_gpus = \"None\""},
            {"gpu,price,comment\nH100,2,Sold out", ":2: is not available"},
            {"gpu,price,comment\nH100,2,plus $500 for setup", ": has columns or text whose meaning"},
            {"gpu,Price ($k)\nH100,2", ":2: price_k = \"2\" is in \"$k\""},

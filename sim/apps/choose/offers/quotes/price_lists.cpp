@@ -170,9 +170,10 @@ class SheetReader {
                 day(*date("valid_on")) < day(newest_of_seller[seller(row)])))
         reason = kDelisted;
       for (const QuoteCell& cell : row.of("available max_gpus remark comment"))
-        if (const bool is_remark = is_listed(cell.column->field, "remark comment");
+        if (const std::string& field = cell.column->field;
             reason != kSuperseded && read_availability(cell.text) == false &&
-            (!is_remark || mentions_stock(cell.text)))
+            (field == "available" || mentions_stock(cell.text) ||
+             (field == "max_gpus" && cell.text.starts_with('0'))))
           reason = fmt::format(R"(is not available ("{}"))", cell.text);
     }
     return reasons;
@@ -363,7 +364,8 @@ class SheetReader {
     // A number in stock counts the row's instances, unless it has a unit. A 1 is a yes.
     const auto stock = read_count(row.text("available")).value_or(QuotedCount{});
     const bool counts_gpus = has_word(quote_words(row.text("available")), "gpu* cards");
-    const std::int64_t each = size.instance > 0 ? size.instance : stock.counts_nodes ? node : 1;
+    const std::int64_t stated = stock.gpus_per_node > 0 ? stock.gpus_per_node : size.instance;
+    const std::int64_t each = stated > 0 ? stated : stock.counts_nodes ? node : 1;
     if (stock.number > 1 && stock.bound != CountBound::kAtLeast && size.fixed + size.most == 0)
       size.most = stock.number * (counts_gpus && !stock.counts_nodes ? 1 : each);
     if (size.fixed > 0) offer.numbers["gpus"] = static_cast<double>(size.fixed);

@@ -399,7 +399,7 @@ std::optional<QuotedDate> read_quoted_date(const std::string& text, bool is_day_
   if (!date.ok()) return std::nullopt;
   if (is_month && is_end) return chrono::sys_days(date.year() / date.month() / chrono::last);
   numbers.resize(5);
-  if (has_word(words, "am pm")) numbers[3] = numbers[3] % 12 + (has_word(words, "pm") ? 12 : 0);
+  if (has_word(words, "am pm m")) numbers[3] = numbers[3] % 12 + (has_word(words, "pm p") ? 12 : 0);
   return chrono::sys_days(date) + chrono::hours(numbers[3] % 24) + chrono::minutes(numbers[4] % 60);
 }
 
