@@ -129,8 +129,9 @@ class Environment(unittest.TestCase):
 
     def test_separate_generation_gpus_get_their_weights_over_the_job_s_network(self) -> None:
         job = "predict --rl --model qwen2.5-7b --topology a100 --gpus 16 --generation-gpus 8 --json"
+        one_socket = " --set environment.NCCL_IB_DISABLE=1 --set environment.NCCL_SOCKET_IFNAME=eth0"
         usual, slow = (json.loads(self.stepcast(job + flags).stdout)["expected_step_time_s"]
-                       for flags in ("", " --set environment.NCCL_IB_DISABLE=1 --set environment.NCCL_SOCKET_IFNAME=eth0"))
+                       for flags in ("", one_socket))
         self.assertGreater(slow, usual)
         self.stepcast("search --rl --model qwen2.5-0.5b --topologies h100 --tokens 20M --generation-gpus 4")
 

@@ -60,9 +60,9 @@ class Versions(Imports):
             self.assertEqual("dense_document_mask" in scenario["stack"], has_mask, version)
 
     def test_a_release_that_gathers_the_head_for_each_chunk_is_refused(self) -> None:
-        (self.folder / "fsdp.yaml").write_text("distributed_type: FSDP\nnum_processes: 8\nfsdp_config:\n  fsdp_version: 2\n"
-                                               "  fsdp_auto_wrap_policy: TRANSFORMER_BASED_WRAP\n"
-                                               "  fsdp_reshard_after_forward: true\n")
+        (self.folder / "fsdp.yaml").write_text(
+            "distributed_type: FSDP\nnum_processes: 8\nfsdp_config:\n  fsdp_version: 2\n"
+            "  fsdp_auto_wrap_policy: TRANSFORMER_BASED_WRAP\n  fsdp_reshard_after_forward: true\n")
         chunked = SFT + "loss_type: chunked_nll\n"
         run = self.run_import(chunked, "--with", "fsdp.yaml", "--versions", "trl==1.5.0")
         self.assertEqual(run.returncode, 6, run.stderr)

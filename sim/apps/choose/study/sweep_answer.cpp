@@ -156,11 +156,11 @@ void add_rows(Document& document, const JobSweep& sweep) {
   document.table(sweep_table(sweep, document));
   document.gap();
   if (sweep.chosen)
-    document.paragraph(
-        fmt::format("Row {} is {}the best.", *sweep.chosen + 1,
-                    sweep.chosen == sweep.best
-                        ? ""
-                        : fmt::format("the first within {:.3g} % of ", 100 * sweep.within)));
+    document.paragraph(sweep.chosen == sweep.best
+                           ? fmt::format("Row {} is the best.", *sweep.chosen + 1)
+                           : fmt::format("Row {} is the first within {:.3g} % of the best that no "
+                                         "other row clearly beats.",
+                                         *sweep.chosen + 1, 100 * sweep.within));
   for (const Note& note : sweep.notes)
     if (note.kind != Note::Kind::kWarning) document.optional(Need::kHigh).paragraph(note.text);
   for (std::size_t i = 0; i < sweep.rows.size() && !sweep.chooses_network(); ++i)
