@@ -191,8 +191,8 @@ TEST(PriceLists, OnlyTheRowsThatAreValidTodayCount) {
         "valid_until\n2,H100,Sep 2026\n3,H100,Oct 2026", "Available GPUs\n2,H100,0\n3,H100,",
         "date\n2,H100,2026-10-15 9:00 a.m.\n3,H100,2026-10-15 3:00 p.m.",
         "Availability\n2,H100,Fully booked\n3,H100,Fully available",
-        "Availability\n2,H100,No stock\n2,H100,Out of capacity\n2,H100,Not yet "
-        "available\n3,H100,Limited availability only",
+        "Availability\n2,H100,No stock\n2,H100,Out of capacity\n3,H100,now",
+        "Availability\n2,H100,Not yet available\n3,H100,Limited availability only",
         "comment\n2,H100,Out of stock\n2,H100,currently unavailable\n3,H100,Sold in 8-GPU nodes",
         "valid_until\n2,H100,14.10.2026\n3,H100,15.10.2026",
         "Availability\n2,H100,Sold out\n2,H100,0\n2,H100,2027-01-01\n3,H100,now"})

@@ -171,7 +171,8 @@ TEST(RoundTrip, OfAModel) {
       R"({"name": "m", "num_layers": 4, "hidden_size": 64, "num_heads": 4, "vocab_size": 64, )";
   RoundTrip<Model>{
       .table = model_fields(),
-      .read = [](JsonValue value, Problems& problems) { return read_model(value, problems); },
+      .read = [](const JsonValue& value,
+                 Problems& problems) { return read_model(value, problems); },
       .contexts = {sizes +
                        R"("max_positions": 4, "causal": false, "pooler": true, "mlm_head": true})",
                    sizes + R"("position_embedding": "none", "linear_bias": false, "num_experts": 16,
