@@ -216,7 +216,7 @@ TEST(Documents, TheKeysOfAnExportedStepAreThoseOfTheManual) {
   for (const char* not_exported :
        {"source", "comment", "num_experts", "layers", "masked_token_fraction", "logits_bias",
         "vision", "hc_mult", "o_groups", "o_lora_rank", "rope_theta", "rope_scaling",
-        "partial_rotary_factor", "norm_epsilon", "blocks", "hc_weights"})
+        "partial_rotary_factor", "norm_epsilon", "blocks", "hc_weights", "num_labels"})
     of_models.erase(not_exported);
   EXPECT_EQ(of_models, keys(*step.member("model")));
   std::set<std::string> of_training = fields_of(section(document(kScenarios), "## training"));
