@@ -4,7 +4,6 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
-#include <array>
 #include <optional>
 #include <set>
 #include <span>
@@ -27,13 +26,6 @@ std::string_view money_unit_of(std::string_view field) {
   if (field == "storage_price") return "USD/GB/month";
   if (field == "egress_price") return "USD/GB";
   return field == "electricity_price" ? "USD/kWh" : "";
-}
-
-/// Returns whether a remark may say that an offer cannot be had.
-bool mentions_stock(const std::string& remark) {
-  return std::ranges::any_of(
-      std::array{"sold out", "of stock", "not available", "unavailable", "waitlist"},
-      [text = lower_case(remark)](const char* phrase) { return text.contains(phrase); });
 }
 
 class SheetReader {
@@ -169,12 +161,8 @@ class SheetReader {
                (replaced_days.contains(day(*date("valid_on"))) ||
                 day(*date("valid_on")) < day(newest_of_seller[seller(row)])))
         reason = kDelisted;
-      for (const QuoteCell& cell : row.of("available max_gpus remark comment"))
-        if (const std::string& field = cell.column->field;
-            reason != kSuperseded && read_availability(cell.text) == false &&
-            (field == "available" || mentions_stock(cell.text) ||
-             (field == "max_gpus" && cell.text.starts_with('0'))))
-          reason = fmt::format(R"(is not available ("{}"))", cell.text);
+      if (const auto cell = sold_out_cell(row); cell && reason != kSuperseded)
+        reason = fmt::format(R"(is not available ("{}"))", cell->text);
     }
     return reasons;
   }
@@ -361,13 +349,8 @@ class SheetReader {
       assume(
           R"(a job uses only one instance that is smaller than a node; "max_gpus" changes that)");
     }
-    // A number in stock counts the row's instances, unless it has a unit. A 1 is a yes.
-    const auto stock = read_count(row.text("available")).value_or(QuotedCount{});
-    const bool counts_gpus = has_word(quote_words(row.text("available")), "gpu* cards");
-    const std::int64_t stated = stock.gpus_per_node > 0 ? stock.gpus_per_node : size.instance;
-    const std::int64_t each = stated > 0 ? stated : stock.counts_nodes ? node : 1;
-    if (stock.number > 1 && stock.bound != CountBound::kAtLeast && size.fixed + size.most == 0)
-      size.most = stock.number * (counts_gpus && !stock.counts_nodes ? 1 : each);
+    if (const std::int64_t stock = units_in_stock(row, is_day_first_); size.fixed + size.most == 0)
+      size.most = stock * std::max<std::int64_t>(size.instance, 1);
     if (size.fixed > 0) offer.numbers["gpus"] = static_cast<double>(size.fixed);
     if (size.most > 0) offer.numbers["max_gpus"] = static_cast<double>(size.most);
   }
@@ -387,17 +370,10 @@ class SheetReader {
       else
         offer.texts[column->field] = fmt::format("{} {}", number.value, unit);
     }
-    for (const QuoteCell& cell : row.of("remark comment"))
-      if (row.of("available").empty() && mentions_stock(cell.text) && !read_availability(cell.text))
-        throw row.error(cell,
-                        R"(may say that the offer is not available; add a column "available", )"
-                        "or available:=yes to --columns");
-    for (const QuoteCell& cell : row.of("valid_on valid_until available")) {
+    for (const QuoteCell& cell : row.of("valid_on valid_until")) {
       const auto date = read_quoted_date(cell.text, is_day_first_);
-      const bool is_stock = cell.column->field == "available";
-      if (!date && !is_blank_cell(cell.text) && !(is_stock && read_availability(cell.text)))
-        throw row.error(cell, is_stock ? R"(is unclear; write "yes", "no" or a date)"
-                                       : "is not a date; write it as in 2026-12-03");
+      if (!date && !is_blank_cell(cell.text))
+        throw row.error(cell, "is not a date; write it as in 2026-12-03");
       if (date && cell.column->field == "valid_on")
         offer.texts["valid_on"] = to_text(std::chrono::floor<std::chrono::days>(*date));
     }

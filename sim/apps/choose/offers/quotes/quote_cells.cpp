@@ -406,7 +406,8 @@ std::optional<QuotedDate> read_quoted_date(const std::string& text, bool is_day_
 std::optional<bool> read_availability(const std::string& text) {
   const QuoteWords words = quote_words(text);
   if (const auto answer = read_yes_or_no(text)) return answer;
-  if (const auto count = read_count(text)) return count->number > 0 || !begins_with_digit(text);
+  if (const auto count = read_count(text); count && words.size() == 1)
+    return count->number > 0 || !begins_with_digit(text);
   const QuoteWords rest = words_except(words, word_list("available") + " no not");
   if (rest.empty()) return !has_word(words, "no not");
   if (!has_word(words, "no not") && words_except(rest, word_list("unavailable")).empty())

@@ -118,8 +118,8 @@ using QuotedDate = std::chrono::sys_time<std::chrono::minutes>;
 std::optional<QuotedDate> read_quoted_date(const std::string& text, bool is_day_first,
                                            bool is_end = false);
 
-/// Parses "now", "Sold out", a number in stock and the like. A cell with any other word, such as a
-/// lead time, is unreadable.
+/// Parses "now", "Sold out", a bare number in stock and the like. A cell with any other word, such
+/// as a lead time, is unreadable.
 std::optional<bool> read_availability(const std::string& text);
 
 }  // namespace stepcast

@@ -290,6 +290,38 @@ QuotedTerm term_of_row(const QuoteRow& row) {
   return all;
 }
 
+std::optional<QuoteCell> sold_out_cell(const QuoteRow& row) {
+  for (const QuoteCell& cell : row.of("available max_gpus remark comment")) {
+    const std::string& field = cell.column->field;
+    const auto count = read_count(cell.text);
+    if (field == "max_gpus" && count && count->number == 0 && cell.text.starts_with('0'))
+      return cell;
+    // Elsewhere, a plain "no" answers another question.
+    if (read_availability(cell.text) == false &&
+        (field == "available" || (!count && !read_yes_or_no(cell.text))))
+      return cell;
+  }
+  return std::nullopt;
+}
+
+std::int64_t units_in_stock(const QuoteRow& row, bool is_day_first) {
+  const std::vector<QuoteCell> cells = row.of("available");
+  for (const QuoteCell& cell : cells.empty() ? row.of("remark comment") : std::vector<QuoteCell>{})
+    if (has_word(with_keywords(quote_words(cell.text), "stock"), word_list("no_stock")) &&
+        !read_availability(cell.text))
+      throw row.error(cell, R"(may say that the offer is not available; add a column "available", )"
+                            "or available:=yes to --columns");
+  std::int64_t units = 0;
+  for (const QuoteCell& cell : cells) {
+    if (is_blank_cell(cell.text) || read_quoted_date(cell.text, is_day_first)) continue;
+    if (!read_availability(cell.text))
+      throw row.error(cell, R"(is unclear; write "yes", "no", a date or the bare number of )"
+                            R"(instances in stock, or give a number of GPUs as "max_gpus")");
+    units = read_count(cell.text).value_or(QuotedCount{}).number;
+  }
+  return units > 1 ? units : 0;
+}
+
 std::string network_of_row(const QuoteRow& row) {
   std::string network;
   for (const QuoteCell& cell : row.of("network")) {
