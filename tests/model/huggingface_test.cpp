@@ -368,9 +368,13 @@ TEST(HuggingFaceConfig, TheNameOfAClassShowsWhetherItHasLogits) {
   EXPECT_EQ(read(config("LlamaModel")).num_labels, 1);
   EXPECT_EQ(read(config("LlamaModel")).warnings.size(), 1U);
   EXPECT_EQ(read(config("LlamaModel", R"(, "auto_map": {"AutoModel": "a.B"})")).num_labels, 1);
-  EXPECT_EQ(read(config("LlamaBidirectionalModel")).warnings.size(), 1U);
-  EXPECT_TRUE(read(config("InternVLChatModel")).warnings.empty());
-  EXPECT_EQ(read(config("LlamaForSequenceClassification")).num_labels, 2);
+  for (const char* name : {"LlamaBidirectionalModel", "LlamaForRetrieval"})
+    EXPECT_EQ(read(config(name)).warnings.size(), 1U) << name;
+  for (const char* name : {"InternVLChatModel", "ChatGLMModel", "LlamaForCausalLMEagle3"})
+    EXPECT_TRUE(read(config(name)).warnings.empty()) << name;
+  for (const char* name : {"LlamaForSequenceClassification", "InternLM2ForRewardModel",
+                           "LlamaForRewardModelWithGating", "LlamaForScore"})
+    EXPECT_EQ(read(config(name)).num_labels, 2) << name;
   // A reward model has one row of 2,048 weights in place of the output matrix.
   const std::string reward =
       config("LlamaForSequenceClassification", R"(, "id2label": {"0": "a"})");

@@ -250,8 +250,12 @@ Model read_described_model(const JsonValue& whole, Fields& fields, const Problem
 /// Gives a classifier or a reward model its labels in place of the vocabulary. A class without any
 /// head is an embedding model, whose loss on pooled states is as small as that of one label.
 void read_head(HuggingFaceConfig& config, Model& model) {
-  const bool scores = has_class(config, "*Classification *QuestionAnswering *RewardModel");
-  if (!scores && (!has_class(config, "*Model") || has_class(config, "*LMHead* *LMModel *Chat*")))
+  const bool scores =
+      has_class(config, "*Classification* *QuestionAnswering *RewardModel* *ForScore");
+  if (!scores && (!has_class(config, "*") ||
+                  has_class(config,
+                            "*CausalLM* *Generation* *LMHead* *LMModel *Chat* *MaskedLM "
+                            "*PreTraining *Text2Text")))
     return;
   // Transformers names its class without a head after the model_type. Any other class is unknown.
   const auto plain = [](std::string name) { return std::erase(name, '_'), lower_case(name); };
