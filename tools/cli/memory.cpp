@@ -30,7 +30,6 @@ constexpr Mode kCapturedMemory = {
     .reads = kMemory.reads,
     .unused_job_flags = "--price --allowance --tokens --epochs --samples"};
 
-/// `search` is the command that looks for a plan, or empty if the job needs none.
 Document with_next_command(Document document, const char* purpose,
                            const std::vector<std::string>& next) {
   add_next_command(document, purpose, next, "--verbose");

@@ -243,7 +243,8 @@ Figures row_figures(const JobSweep& sweep, const Scenario& scenario, const Repor
 void choose_row(JobSweep& sweep) {
   sweep.has_different_jobs = varies_work(sweep.fields) || shows_different_work(sweep);
   if (sweep.has_different_jobs || sweep.study) return;
-  const std::string key = sweep.compared_keys().of(sweep.goal);
+  const ComparedKeys keys = sweep.compared_keys();
+  const std::string key = keys.of(sweep.goal);
   const auto runs = [&](const SweepRow& row) {
     return row.number(key) &&
            !std::ranges::count(row.answer->notes, "framework_cannot_run", &Note::code);
@@ -253,7 +254,6 @@ void choose_row(JobSweep& sweep) {
     return runs(row) != any_runs ? HUGE_VAL : row.number(key).value_or(HUGE_VAL);
   });
   const auto best = std::ranges::min_element(figures);
-  const ComparedKeys keys = sweep.compared_keys();
   const auto beats = [&](std::size_t a, std::size_t b) {
     bool by_margin = false;
     for (const std::string& merit : {key, keys.time, keys.rent}) {
