@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <deque>
 #include <map>
+#include <optional>
+#include <set>
 #include <string_view>
 #include <utility>
 
@@ -30,24 +32,11 @@ std::int64_t block_size_of(const Allocation& allocation) {
   return rounded_up(allocation.size.value(), kSmallestBlock);
 }
 
-/// Unlike std::pair, it is trivially copyable, so a vector shifts its entries with memmove.
-template <typename First, typename Second>
-struct Pair {
-  First first;
-  Second second;
-  auto operator<=>(const Pair&) const = default;
-};
-
-template <typename Entry>
-auto place_in(const std::vector<Entry>& sorted, const Entry& entry) {
-  return std::ranges::lower_bound(sorted, entry);
-}
-
 /// The pool of memory blocks for one stream and one size class (small or large). An allocation
 /// takes the smallest free block that is large enough (best fit).
 class BlockPool {
  public:
-  using Address = Pair<std::uint32_t, std::int64_t>;  ///< a segment, and an offset in it
+  using Handle = std::uint32_t;  ///< of an allocated block
 
   BlockPool(bool is_small, bool is_expandable)
       : is_small_(is_small), is_expandable_(is_expandable) {}
@@ -55,7 +44,7 @@ class BlockPool {
   std::int64_t reserved() const { return reserved_; }
   std::int64_t releasable() const { return releasable_; }
   bool has_block_for(std::int64_t size) const {
-    return !by_size_.empty() && by_size_.back().first >= size;
+    return !free_.empty() && free_.rbegin()->size >= size;
   }
 
   /// Returns the additional bytes that the pool must reserve for a request of `size` bytes when no
@@ -65,84 +54,116 @@ class BlockPool {
     return size < kLargestMediumBlock ? page() : rounded_up(size, kSmallSegment);
   }
 
-  /// Allocates a block of at least `size` bytes, growing the pool if necessary. Returns the block's
-  /// address and actual size.
-  std::pair<Address, std::int64_t> take(std::int64_t size) {
+  std::int64_t size_of(Handle block) const { return blocks_[block].size; }
+
+  /// Allocates a block of at least `size` bytes, growing the pool if necessary.
+  Handle take(std::int64_t size) {
     if (!has_block_for(size)) grow(growth_for(size));
-    const auto [found, address] = *place_in(by_size_, {size, {}});
-    remove_free(address);
-    const std::int64_t rest = found - size;
-    if (rest <= (is_small_ || is_expandable_ ? 0 : kLargestSmallBlock)) return {address, found};
-    add_free({address.first, address.second + size}, rest);
-    return {address, size};
+    const Handle block = free_.lower_bound({.size = size})->block;
+    remove_free(block);
+    const std::int64_t rest = blocks_[block].size - size;
+    if (rest <= (is_small_ || is_expandable_ ? 0 : kLargestSmallBlock)) return block;
+    blocks_[block].size = size;
+    add_free(insert_after(block, rest));
+    return block;
   }
 
   /// Frees a block, and merges it with its free neighbors.
-  void give_back(Address address, std::int64_t size) {
-    const auto after = place_in(free_, {address, 0});
-    const auto [start, length] = after == free_.begin() ? FreeBlock{address, size} : after[-1];
-    if (after != free_.end() && after->first == Address{address.first, address.second + size})
-      size += remove_free(after->first);
-    const bool follows = Address{start.first, start.second + length} == address;
-    add_free(follows ? start : address, size + (follows ? remove_free(start) : 0));
+  void give_back(Handle block) {
+    if (const Handle next = blocks_[block].next; is_free(next)) remove_free(next), join_next(block);
+    if (const Handle previous = blocks_[block].previous; is_free(previous))
+      remove_free(previous), join_next(block = previous);
+    add_free(block);
   }
 
   /// Releases all completely free segments to the driver. Expandable segments are left unchanged,
   /// because they keep their address range.
   void release() {
-    for (std::size_t i = free_.size(); !is_expandable_ && releasable_ > 0 && i-- > 0;)
-      if (const auto [address, size] = free_[i]; releasable_in(address, size) > 0)
-        reserved_ -= remove_free(address);
+    for (auto next = free_.begin(); !is_expandable_ && releasable_ > 0;)
+      if (const Handle block = next++->block; releasable_in(blocks_[block]) > 0) {
+        reserved_ -= blocks_[block].size;
+        remove_free(block);
+      }
   }
 
  private:
-  using FreeBlock = Pair<Address, std::int64_t>;
+  /// Free blocks are ordered by size, and then by address.
+  struct FreeKey {
+    std::int64_t size = 0;
+    std::uint32_t segment = 0;
+    std::int64_t offset = 0;
+    Handle block = 0;
+    auto operator<=>(const FreeKey&) const = default;
+  };
+  /// The blocks of a segment form a linked list.
+  struct Span {
+    std::uint32_t segment = 0;
+    std::int64_t offset = 0, size = 0;
+    Handle previous = kNone, next = kNone;
+    std::optional<std::set<FreeKey>::iterator> free = {};
+  };
 
   std::int64_t page() const { return is_small_ ? kSmallSegment : kMediumSegment; }
-
-  std::int64_t free_tail() const {
-    if (free_.empty()) return 0;
-    const auto& [address, size] = *free_.rbegin();
-    return address.second + size == segments_.back() ? size : 0;
-  }
+  bool is_free(Handle block) const { return block != kNone && blocks_[block].free; }
+  std::int64_t free_tail() const { return is_free(tail_) ? blocks_[tail_].size : 0; }
 
   void grow(std::int64_t size) {
-    if (!is_expandable_ || segments_.empty()) segments_.push_back(0);
-    const Address end{static_cast<std::uint32_t>(segments_.size() - 1), segments_.back()};
-    segments_.back() += size;
     reserved_ += size;
-    give_back(end, size);
+    if (is_expandable_ && tail_ != kNone) return give_back(insert_after(tail_, size));
+    add_free(tail_ = add({.segment = segments_++, .size = size}));
+  }
+
+  Handle add(const Span& span) {
+    if (unused_ == kNone) return blocks_.push_back(span), static_cast<Handle>(blocks_.size() - 1);
+    const Handle block = std::exchange(unused_, blocks_[unused_].next);
+    blocks_[block] = span;
+    return block;
+  }
+
+  Handle insert_after(Handle block, std::int64_t size) {
+    const Span before = blocks_[block];
+    const Handle added =
+        add({before.segment, before.offset + before.size, size, block, before.next});
+    if (before.next != kNone) blocks_[before.next].previous = added;
+    if (tail_ == block) tail_ = added;
+    return blocks_[block].next = added;
+  }
+
+  void join_next(Handle block) {
+    const Handle next = blocks_[block].next, after = blocks_[next].next;
+    blocks_[block].size += blocks_[next].size;
+    blocks_[block].next = after;
+    if (after != kNone) blocks_[after].previous = block;
+    if (tail_ == next) tail_ = block;
+    blocks_[next].next = std::exchange(unused_, next);
   }
 
   /// Returns how many bytes of a free block can be released to the driver. In an expandable
   /// segment, all pages that lie entirely within the block can be released. Otherwise the block can
   /// be released only if it spans its entire segment.
-  std::int64_t releasable_in(Address address, std::int64_t size) const {
-    if (!is_expandable_) return size == segments_[address.first] ? size : 0;
-    const std::int64_t begin = rounded_up(address.second, page());
-    return std::max<std::int64_t>((address.second + size) / page() * page() - begin, 0);
+  std::int64_t releasable_in(const Span& span) const {
+    if (!is_expandable_) return span.previous == kNone && span.next == kNone ? span.size : 0;
+    const std::int64_t begin = rounded_up(span.offset, page());
+    return std::max<std::int64_t>((span.offset + span.size) / page() * page() - begin, 0);
   }
 
-  void add_free(Address address, std::int64_t size) {
-    free_.insert(place_in(free_, {address, 0}), {address, size});
-    by_size_.insert(place_in(by_size_, {size, address}), {size, address});
-    releasable_ += releasable_in(address, size);
+  void add_free(Handle block) {
+    Span& span = blocks_[block];
+    span.free = free_.insert({span.size, span.segment, span.offset, block}).first;
+    releasable_ += releasable_in(span);
   }
 
-  std::int64_t remove_free(Address address) {
-    const auto block = place_in(free_, {address, 0});
-    const std::int64_t size = block->second;
-    free_.erase(block);
-    by_size_.erase(place_in(by_size_, {size, address}));
-    releasable_ -= releasable_in(address, size);
-    return size;
+  void remove_free(Handle block) {
+    free_.erase(*std::exchange(blocks_[block].free, std::nullopt));
+    releasable_ -= releasable_in(blocks_[block]);
   }
 
   bool is_small_, is_expandable_;
-  std::vector<std::int64_t> segments_;  // the size of each segment
-  // The free blocks are few, so sorted vectors are faster than trees.
-  std::vector<FreeBlock> free_;
-  std::vector<Pair<std::int64_t, Address>> by_size_;
+  std::vector<Span> blocks_;
+  std::set<FreeKey> free_;
+  std::uint32_t segments_ = 0;
+  Handle tail_ = kNone;    // the last block of the newest segment
+  Handle unused_ = kNone;  // the first of a list of entries of `blocks_` that can be reused
   std::int64_t reserved_ = 0, releasable_ = 0;
 };
 
@@ -175,8 +196,7 @@ class AllocatorReplay {
  private:
   struct TakenBlock {
     BlockPool* pool = nullptr;
-    BlockPool::Address address{};
-    std::int64_t size = 0;
+    BlockPool::Handle handle = 0;
     bool is_shared = false;
   };
 
@@ -204,13 +224,13 @@ class AllocatorReplay {
     }
     TakenBlock& block = blocks_[id];
     block.pool = &pool;
-    update(pool, [&] { std::tie(block.address, block.size) = pool.take(size); });
+    update(pool, [&] { block.handle = pool.take(size); });
     const std::int64_t needed = reserved_ - releasable_;
     if (needed > capacity_ && failure.empty())
       failure = "the allocation of " + to_text(allocation.size) + " by " +
                 origin_of(allocation, log_) + " fails with " + to_text(Bytes(allocated_)) +
                 " allocated";
-    allocated_ += block.size;
+    allocated_ += pool.size_of(block.handle);
     result_.needed = std::max(result_.needed, Bytes(needed));
     result_.reserved =
         std::max({result_.reserved, result_.needed, Bytes(std::min(reserved_, capacity_))});
@@ -218,8 +238,8 @@ class AllocatorReplay {
 
   void give_back(std::uint32_t id) {
     const TakenBlock& block = blocks_[id];
-    update(*block.pool, [&] { block.pool->give_back(block.address, block.size); });
-    allocated_ -= block.size;
+    allocated_ -= block.pool->size_of(block.handle);
+    update(*block.pool, [&] { block.pool->give_back(block.handle); });
   }
 
   void free_delayed(std::uint32_t until) {
@@ -340,8 +360,7 @@ std::vector<BlockId> without_repetitions(const Program& program) {
 ReplayedMemory replay_allocator(const Program& program, bool has_expandable_segments) {
   std::vector<BlockPool> pools(kNumPools, BlockPool(false, has_expandable_segments));
   // The blocks of each buffer's instances, which are freed in the order of their allocation.
-  std::vector<std::vector<std::pair<BlockPool::Address, std::int64_t>>> live(
-      program.buffers.size());
+  std::vector<std::vector<BlockPool::Handle>> live(program.buffers.size());
   ReplayedMemory memory;
   for (const BlockId block : without_repetitions(program))
     for (const Op& op : program.blocks[block].ops) {
@@ -358,7 +377,7 @@ ReplayedMemory replay_allocator(const Program& program, bool has_expandable_segm
         for (const BlockPool& each : pools) needed += Bytes(each.reserved() - each.releasable());
         memory.needed = std::max(memory.needed, needed);
       } else if (!live[id].empty()) {
-        pool.give_back(live[id].front().first, live[id].front().second);
+        pool.give_back(live[id].front());
         live[id].erase(live[id].begin());
       }
     }
