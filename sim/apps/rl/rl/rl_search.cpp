@@ -247,23 +247,23 @@ class RlSizeSearch {
  private:
   /// Loads the scenario on `gpus` GPUs of an offer. If the scenario has dedicated generation GPUs,
   /// half of `gpus` are assigned to generation. If `gpus` is 0, the scenario's GPU counts are kept.
-  RlScenario loaded(std::size_t offer, std::int64_t gpus) const {
+  RlScenario loaded(std::size_t offer, std::int64_t gpus) {
     std::vector<std::string> changes;
     if (!question_.keeps_topology)
       changes.push_back("topology=" + comparison_.offers[offer].topology);
-    RlScenario scenario = load_rl_scenario(question_.scenario, library_, changes);
-    if (gpus == 0) return scenario;
-    if (scenario.rl.pool_gpus > 0 && gpus == 1) {  // answer() refuses it
+    const auto load = [&] { return load_rl_scenario(question_.scenario, library_, changes); };
+    if (gpus == 0) return load();
+    if (!has_pool_) has_pool_ = load().rl.pool_gpus > 0;
+    if (*has_pool_ && gpus == 1) {  // answer() refuses it
+      RlScenario scenario = load();
       scenario.rl.pool_gpus = 1;
       scenario.trainer.num_gpus = 0;
       return scenario;
     }
     // The counts decide which of NCCL's variables apply, so the scenario is loaded with them.
     changes.push_back("num_gpus=" + std::to_string(gpus));
-    if (scenario.rl.pool_gpus > 0)
-      changes.push_back("rl.generation.gpus=" +
-                        std::to_string(std::max<std::int64_t>(gpus / 2, 1)));
-    return load_rl_scenario(question_.scenario, library_, changes);
+    if (*has_pool_) changes.push_back("rl.generation.gpus=" + std::to_string(gpus / 2));
+    return load();
   }
 
   void answer(const RlScenario& scenario, ClusterAnswer& answer) const {
@@ -350,6 +350,7 @@ class RlSizeSearch {
   RlSearchOptions options_;
   const Library& library_;
   OfferComparison& comparison_;
+  std::optional<bool> has_pool_;  // whether the scenario has dedicated generation GPUs
 };
 
 }  // namespace
