@@ -123,6 +123,22 @@ struct Activity {
   Cause held_by = kHost;        ///< else: what ended when it began
 };
 
+/// Adds `rounds` times the change from `before` to `after` to each time of `account`.
+void add_rounds(const RankAccount& before, const RankAccount& after, double rounds,
+                RankAccount& account) {
+  const auto add = [&](auto of) { of(account) += (of(after) - of(before)) * rounds; };
+  for (const auto time :
+       {&RankAccount::work, &RankAccount::unmeasured_sigma, &RankAccount::cpu_work})
+    add([&](auto& of) -> auto& { return of.*time; });
+  for (const auto time : {&TimeByCause::compute, &TimeByCause::wait_host, &TimeByCause::tail})
+    add([&](auto& of) -> auto& { return of.time.*time; });
+  for (std::size_t i = 0; i < account.time.waits.size(); ++i)
+    for (const auto time : {&ChannelWait::time, &ChannelWait::moving})
+      add([&](auto& of) -> auto& { return of.time.waits[i].*time; });
+  for (std::size_t i = 0; i < account.compute_by_kind.size(); ++i)
+    add([&](auto& of) -> auto& { return of.compute_by_kind[i]; });
+}
+
 /// With `kOpByOp`, the walk takes no shortcut and records spans.
 template <bool kOpByOp>
 class Accountant {
@@ -140,7 +156,11 @@ class Accountant {
   }
 
   RankAccount run(double step_time) {
-    for (const CallIndex& call : rank_.index.calls()) {
+    const RoundCut& cut = rank_.cut;
+    RankAccount before_round, at_cut;
+    for (std::uint32_t position = 0; const CallIndex& call : rank_.index.calls()) {
+      if (position == cut.position - cut.length) before_round = so_far(step_time);
+      if (position++ == cut.position) at_cut = so_far(step_time);
       call_ = &call;
       const std::vector<AccountOp>& ops = rank_.ops[call.block];
       const AccountOp* const end = ops.data() + ops.size();
@@ -152,18 +172,27 @@ class Accountant {
     }
     charge_stretches();
     drain();
-    time_.tail = Seconds(step_time + rank_.late - free(Stream::kCompute));
+    RankAccount account = so_far(step_time);
+    if (cut.rounds > 0) add_rounds(before_round, at_cut, cut.rounds, account);
     if (!std::ranges::is_sorted(spans_, {}, &Span::begin))
       std::ranges::stable_sort(spans_, {}, &Span::begin);
-    return {.time = time_,
-            .compute_by_kind = std::move(by_kind_),
-            .work = work_,
-            .unmeasured_sigma = unmeasured_sigma_,
-            .cpu_work = Seconds(cpu_ - rank_.start - cpu_blocked_),
-            .spans = std::move(spans_)};
+    account.spans = std::move(spans_);
+    return account;
   }
 
  private:
+  /// Returns the account of the calls so far, with the rest of the step as its tail.
+  RankAccount so_far(double step_time) {
+    charge_stretches();
+    time_.tail = Seconds(step_time + rank_.late - free(Stream::kCompute));
+    return {.time = time_,
+            .compute_by_kind = by_kind_,
+            .work = work_,
+            .unmeasured_sigma = unmeasured_sigma_,
+            .cpu_work = Seconds(cpu_ - rank_.start - cpu_blocked_),
+            .spans = {}};
+  }
+
   /// Channels with one key share a line.
   Cause cause_of(const ChannelRow& channel) {
     std::size_t line = 0;
@@ -259,7 +288,7 @@ class Accountant {
     for (BlockId block = 0; block < skips_.size(); ++block) {
       double times = 0;
       for (auto change = skips_[block].begin(); const AccountOp& op : rank_.ops[block]) {
-        times += *change++;
+        times += std::exchange(*change++, 0);
         if (times == 0) continue;
         if (op.is_kernel())
           charge_kernel(op, op.duration, times);

@@ -9,6 +9,7 @@
 #include "sim/engine/compile.h"
 #include "sim/engine/meetings.h"
 #include "sim/engine/simulate.h"
+#include "sim/engine/steady_state.h"
 
 namespace stepcast {
 
@@ -92,7 +93,8 @@ struct WalkedRank {
   const Meetings& meetings;
   double start = 0;  ///< when the CPU begins; until then the compute stream waits for the host
   const std::vector<double>& kernel_ends;  ///< of the paced kernels, in order
-  double late = 0;  ///< where steps overlap: until then the rank is busy with the one before
+  double late = 0;    ///< where steps overlap: until then the rank is busy with the one before
+  RoundCut cut = {};  ///< The rounds that `index` omits are charged like the last one before them.
 };
 
 struct RankAccount {

@@ -23,8 +23,11 @@ namespace {
 
 class JobRun {
  public:
-  JobRun(const PreparedJob& prepared, const JobCosts& costs, const EngineChoices& choices)
+  /// `shortened` is null for the whole step.
+  JobRun(const PreparedJob& prepared, const JobCosts& costs, const EngineChoices& choices,
+         const ShortenedJob* shortened = nullptr)
       : prepared_(prepared),
+        shortened_(shortened),
         folded_(prepared.folded),
         with_account_(choices.with_account && (prepared.options.attribute ||
                                                prepared.options.spans || prepared.options.traffic)),
@@ -48,16 +51,26 @@ class JobRun {
     compile_ranks(choices.compile);
   }
 
-  Simulation run() {
+  /// Returns nothing if the shortened step is not steady.
+  std::optional<Simulation> run() {
     for (std::uint32_t rank_class = 0; rank_class < walks_.size(); ++rank_class)
       ready_.push_back(rank_class);
     advance_ready();
     solver_.run();
+    const bool is_done = std::ranges::all_of(walks_, &RankWalk::done);
     // A joint map holds up its whole lane, which the run without joint maps may not do.
-    if (!joint_inputs_.empty() && !std::ranges::all_of(walks_, &RankWalk::done))
-      throw PostedTooLate{};
+    if (!joint_inputs_.empty() && !is_done) throw PostedTooLate{};
+    if (shortened_ && !is_done) return std::nullopt;
     check_all_done();
-    return report();
+    double end = 0;
+    std::vector<RoundTimes> rounds;
+    for (std::uint32_t id = 0; id < walks_.size(); ++id) {
+      end = std::max(end, walks_[id].end() - late_start(id));
+      if (shortened_) rounds.push_back(walks_[id].round_times());
+    }
+    const std::optional<double> omitted =
+        shortened_ ? omitted_time(rounds, cut_of(0).rounds, end) : 0;
+    return omitted.transform([&](double time) { return report(end + time, time); });
   }
 
  private:
@@ -66,6 +79,12 @@ class JobRun {
     return prepared_.job.ranks[ranks().representative[rank_class]].program;
   }
   const Program& program(std::uint32_t id) const { return prepared_.job.programs[id]; }
+  const ProgramIndex& calls_of(std::uint32_t program) const {
+    return (shortened_ ? shortened_->programs : prepared_.programs)[program];
+  }
+  RoundCut cut_of(std::uint32_t program) const {
+    return shortened_ ? shortened_->cuts[program] : RoundCut{};
+  }
   ProgramCosts costs_of(std::uint32_t program) const {
     return {op_costs_[costs_.model_of(program)].distinct, prepared_.ops.of_program(program)};
   }
@@ -187,8 +206,8 @@ class JobRun {
     for (std::uint32_t id = 0; id < count; ++id) {
       const std::uint32_t of = program_of(id);
       scripted_.push_back(&script_for(of, timing_of(id), options));
-      walks_.emplace_back(id, program(of), prepared_.programs[of], scripted_.back()->script,
-                          folded_, meetings_, kernel_clock(id), start_of(id), joint_[id].inputs);
+      walks_.emplace_back(id, program(of), calls_of(of), scripted_.back()->script, folded_,
+                          meetings_, kernel_clock(id), start_of(id), joint_[id].inputs, cut_of(of));
     }
   }
 
@@ -286,25 +305,23 @@ class JobRun {
     STEPCAST_CHECK(count == 0, "deadlock: these ops wait for each other for ever" + stuck);
   }
 
-  Simulation report() {
+  /// `end` is the step time, of which the rounds that were not simulated take `omitted`.
+  Simulation report(double end, double omitted) {
     Simulation result;
     result.grade = Grade::kMeasured;
     for (const OpCosts& costs : op_costs_) result.grade = worst(result.grade, costs.grade);
     result.flows = solver_.num_flows();
     result.events = steps_;
-    double end = 0;
-    for (std::uint32_t id = 0; id < walks_.size(); ++id)
-      end = std::max(end, walks_[id].end() - late_start(id));
     result.step_time = Seconds(end);
     std::vector<SimulatedRank> simulated(walks_.size());
     for (std::uint32_t id = 0; id < walks_.size(); ++id) {
       simulated[id].report.program = program_of(id);
-      simulated[id].report.end = Seconds(walks_[id].end());
+      simulated[id].report.end = Seconds(walks_[id].end() + omitted);
       if (with_account_) account(id, end, simulated[id]);
     }
     add_ranks(simulated, result);
     if (with_account_) result.links = find_busiest_links(prepared_, plans_);
-    if (with_account_ && prepared_.options.traffic)
+    if (with_account_ && prepared_.options.traffic && !shortened_)
       result.traffic = std::make_shared<const Traffic>(
           find_traffic(prepared_, costs_, plans_, meetings_, messages_ ? &*messages_ : nullptr));
     return result;
@@ -357,13 +374,14 @@ class JobRun {
                                          scripted.timing, overlaps_[of]);
     const WalkedRank walked{.rank_class = id,
                             .program = program(of),
-                            .index = prepared_.programs[of],
+                            .index = calls_of(of),
                             .ops = scripted.account_ops,
                             .channels = folded_,
                             .meetings = meetings_,
                             .start = start_of(id),
                             .kernel_ends = walks_[id].kernel_ends(),
-                            .late = late_start(id)};
+                            .late = late_start(id),
+                            .cut = cut_of(of)};
     RankAccount account = (macros_ ? attribute : attribute_op_by_op)(walked, step_time);
     rank.report.time = std::move(account.time);
     rank.report.compute_by_kind = std::move(account.compute_by_kind);
@@ -371,10 +389,12 @@ class JobRun {
     rank.report.unmeasured_sigma = account.unmeasured_sigma;
     rank.report.cpu_work = account.cpu_work;
     // Spans have a separate walk, so that the times have the same bits with and without them.
-    if (prepared_.options.spans) rank.spans = attribute_op_by_op(walked, step_time).spans;
+    if (prepared_.options.spans && !shortened_)
+      rank.spans = attribute_op_by_op(walked, step_time).spans;
   }
 
   const PreparedJob& prepared_;
+  const ShortenedJob* shortened_;
   const FoldedChannels& folded_;
   bool with_account_, macros_;
   FlowSolver& solver_;
@@ -406,7 +426,17 @@ class JobRun {
 }  // namespace
 
 Simulation run_job(const PreparedJob& job, const JobCosts& costs, const EngineChoices& choices) {
-  return JobRun(job, costs, choices).run();
+  std::optional<Simulation> steady;
+  if (job.shortened && choices.extrapolates)
+    steady = JobRun(job, costs, choices, &*job.shortened).run();
+  if (steady && !(choices.with_account && (job.options.spans || job.options.traffic)))
+    return std::move(*steady);
+  Simulation whole = JobRun(job, costs, choices).run().value();
+  if (!steady) return whole;
+  // The figures must not depend on whether a trace is asked for.
+  steady->trace = std::move(whole.trace);
+  steady->traffic = std::move(whole.traffic);
+  return std::move(*steady);
 }
 
 Simulation run_job_in_lanes(const PreparedJob& job, const JobCosts& costs, EngineChoices choices) {

@@ -20,7 +20,10 @@ struct EngineChoices {
   FlowSolver* solver = nullptr;  ///< null, or at message fidelity: SimGrid's
   /// Evaluates collectives in joint maps (rank_walk.h) where no times by cause are asked for.
   bool joint_maps = false;
-  /// The one choice that changes results: how lucky the hash of a fabric with hashed cables is.
+  /// Omits most of a long steady state, which may change times slightly (steady_state.h).
+  bool extrapolates = true;
+  /// The one choice that is meant to change results: how lucky the hash of a fabric with hashed
+  /// cables is.
   HashOutcome hash = HashOutcome::kMean;
 };
 

@@ -17,7 +17,7 @@ std::vector<ProgramIndex> index_programs(const Job& job,
     if (first_alike[id] == id)
       result.emplace_back(job.programs[id]);
     else
-      result.emplace_back(job.programs[id], result[first_alike[id]]);
+      result.emplace_back(job.programs[id], job.programs[id].calls, result[first_alike[id]]);
   return result;
 }
 
@@ -50,6 +50,9 @@ PreparedJob::PreparedJob(const Job& the_job, const Fabric& the_fabric, SimulateO
                                 find_channels(job, programs, ops, fabric, options))),
       channels(*shared_channels),
       folded(channels, job, programs, first_alike, fabric,
-             allow_closed_form && options.fidelity == Fidelity::kFluid) {}
+             allow_closed_form && options.fidelity == Fidelity::kFluid),
+      shortened(options.fidelity == Fidelity::kFluid && options.processor.empty()
+                    ? shorten(job, programs, folded)
+                    : std::nullopt) {}
 
 }  // namespace stepcast

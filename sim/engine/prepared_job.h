@@ -8,6 +8,7 @@
 #include "sim/engine/op_costs.h"
 #include "sim/engine/program_index.h"
 #include "sim/engine/simulate.h"
+#include "sim/engine/steady_state.h"
 
 namespace stepcast {
 
@@ -28,6 +29,7 @@ struct PreparedJob {
   const std::shared_ptr<const JobChannels> shared_channels;
   const JobChannels& channels;
   const FoldedChannels folded;
+  const std::optional<ShortenedJob> shortened;  ///< set if the step has a long steady state
 };
 
 }  // namespace stepcast

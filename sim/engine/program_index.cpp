@@ -96,30 +96,32 @@ TransferKey transfer_of(const Recv& recv) {
 
 ProgramIndex::ProgramIndex(const Program& program)
     : blocks_(std::make_shared<const std::vector<BlockIndex>>(index_blocks(program))) {
-  index_calls(program);
+  index_calls(program, program.calls);
 }
 
-ProgramIndex::ProgramIndex(const Program& program, const ProgramIndex& alike)
+ProgramIndex::ProgramIndex(const Program& program, std::span<const Call> calls,
+                           const ProgramIndex& alike)
     : blocks_(alike.blocks_) {
-  index_calls(program);
+  index_calls(program, calls);
 }
 
-[[gnu::flatten]] void ProgramIndex::index_calls(const Program& program) {
+[[gnu::flatten]] void ProgramIndex::index_calls(const Program& program,
+                                                std::span<const Call> calls) {
   const BlockIndex* const blocks = blocks_->data();
   std::vector<std::uint32_t> times(blocks_->size());
-  for (const Call call : program.calls) ++times[call.block];
+  for (const Call call : calls) ++times[call.block];
   std::size_t num_waits = 0, num_uses = 0;
   for (BlockId block = 0; block < times.size(); ++block) {
     num_waits += times[block] * blocks[block].awaited_before.size();
     num_uses += times[block] * blocks[block].channels.size();
   }
-  calls_.resize(program.calls.size());
+  calls_.resize(calls.size());
   awaited_.resize(num_waits);
   first_uses_.resize(num_uses);
   const InstanceIndex instances(program.events, program.num_microbatches);
   std::vector<std::uint32_t> latest(instances.size(), kNone);
   CallIndex next;
-  for (CallIndex* entry = calls_.data(); const Call call : program.calls) {
+  for (CallIndex* entry = calls_.data(); const Call call : calls) {
     const BlockIndex& index = blocks[call.block];
     next.block = call.block;
     *entry++ = next;

@@ -76,8 +76,8 @@ class ProgramIndex {
  public:
   /// The program must be verified.
   explicit ProgramIndex(const Program& program);
-  /// Of a program whose blocks are as those of another one (alike_programs.h).
-  ProgramIndex(const Program& program, const ProgramIndex& alike);
+  /// Indexes `calls` of a program whose blocks are those of `alike` (alike_programs.h).
+  ProgramIndex(const Program& program, std::span<const Call> calls, const ProgramIndex& alike);
 
   const BlockIndex& block(BlockId id) const { return (*blocks_)[id]; }
   /// Slots are signals in the order of issue, over the whole step.
@@ -97,7 +97,7 @@ class ProgramIndex {
   std::uint32_t uses(Channel channel) const { return uses_[static_cast<std::size_t>(channel)]; }
 
  private:
-  void index_calls(const Program& program);
+  void index_calls(const Program& program, std::span<const Call> calls);
 
   std::shared_ptr<const std::vector<BlockIndex>> blocks_;
   std::vector<CallIndex> calls_;

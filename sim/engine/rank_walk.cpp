@@ -16,9 +16,10 @@ constexpr double kAlwaysKnown = 0, kNeverKnown = kUnknown;
 
 RankWalk::RankWalk(std::uint32_t rank_class, const Program& program, const ProgramIndex& index,
                    const Script& script, const FoldedChannels& channels, Meetings& meetings,
-                   KernelClock clock, double start, JointInputs* joint)
+                   KernelClock clock, double start, JointInputs* joint, RoundCut cut)
     : free_(program.streams.size()),
       joint_(joint),
+      cut_(cut),
       rank_class_(rank_class),
       program_(program),
       index_(index),
@@ -35,11 +36,14 @@ RankWalk::RankWalk(std::uint32_t rank_class, const Program& program, const Progr
       cpu_entry_(entered_.data()) {
   lanes_.reserve(script.lanes.size());
   for (double* free = free_.data(); const Script::Lane& lane : script.lanes)
-    lanes_.push_back({.blocks = lane.blocks.data(),
-                      .num_streams = lane.streams.size(),
-                      .call = cpu_call_,
-                      .free = std::exchange(free, free + lane.streams.size()),
-                      .awaited = &kAlwaysKnown});
+    lanes_.push_back(
+        {.blocks = lane.blocks.data(),
+         .num_streams = lane.streams.size(),
+         .call = cpu_call_,
+         .free = std::exchange(free, free + lane.streams.size()),
+         .awaited = &kAlwaysKnown,
+         .mark = cut.rounds > 0 ? cpu_call_ + (cut.position - 2 * cut.length) : nullptr});
+  if (cut.rounds > 0) marks_.fill(free_);
   run_cpu();
 }
 
@@ -81,6 +85,8 @@ std::uint64_t RankWalk::advance(bool only_clock) {
   const Script::Range* const blocks = lane.blocks;
   const ScriptStep* const steps = script_.steps.data();
   for (const CallIndex* call = lane.call; call != end_of_calls_; ++call) {
+    if (call == lane.mark) [[unlikely]]
+      pass_mark(lane);
     if (blocks[call->block].begin == blocks[call->block].end) continue;
     lane.call = call;
     const ScriptStep* const first =
@@ -249,6 +255,38 @@ void RankWalk::end_kernel(Lane& lane, const ScriptStep& step, const KernelStep& 
   may_have_released_ = true;
 }
 
+void RankWalk::pass_mark(Lane& lane) {
+  const auto rounds = (index_.calls().data() + cut_.position - lane.mark) / cut_.length;
+  std::copy_n(lane.free, lane.num_streams,
+              marks_[static_cast<std::size_t>(rounds)].begin() + (lane.free - free_.data()));
+  lane.mark = rounds > 0 ? lane.mark + cut_.length : nullptr;
+}
+
+RoundTimes RankWalk::round_times() const {
+  const auto cpu_at = [&](std::size_t mark) {
+    return entered_[index_.calls()[cut_.position - mark * cut_.length].first_segment];
+  };
+  RoundTimes times{.cpu = cpu_at(0) - cpu_at(1)};
+  times.longest = times.last = times.cpu;
+  for (std::size_t i = 0; const Script::Lane& lane : script_.lanes)
+    for (const Stream stream : lane.streams) {
+      const double last = marks_[0][i] - marks_[1][i], before = marks_[1][i] - marks_[2][i];
+      times.last = std::max(times.last, last);
+      times.longest = std::max({times.longest, last, before});
+      if (stream == Stream::kCompute) {
+        times.shortest = std::min(last, before);
+        times.exposed_launches = cpu_at(0) - marks_[0][i];
+      }
+      ++i;
+    }
+  for (const CallIndex& call : index_.calls().subspan(cut_.position)) {
+    const Script::Segment& first = script_.segments[call.block].front();
+    times.exposed_launches += first.issue;
+    if (first.host_wait) break;
+  }
+  return times;
+}
+
 bool RankWalk::done() const {
   return std::all_of(lanes_.begin(), lanes_.end(),
                      [&](const Lane& lane) { return lane.call == end_of_calls_; });
@@ -261,7 +299,7 @@ std::uint32_t RankWalk::calls_done(const Lane& lane) const {
 double RankWalk::share_done() const {
   if (done()) return 1;
   return calls_done(*std::ranges::min_element(lanes_, {}, &Lane::call)) /
-         static_cast<double>(program_.calls.size());
+         static_cast<double>(index_.calls().size());
 }
 
 double RankWalk::end() const {

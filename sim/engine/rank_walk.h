@@ -31,6 +31,7 @@
 #include "sim/engine/compile.h"
 #include "sim/engine/kernel_pace.h"
 #include "sim/engine/meetings.h"
+#include "sim/engine/steady_state.h"
 
 namespace stepcast {
 
@@ -112,10 +113,10 @@ struct KernelClock {
 class RankWalk {
  public:
   /// Keeps references to all of them. `start`: when the CPU begins. `joint` may be null if the
-  /// script has no joint maps.
+  /// script has no joint maps. `cut` says where `index` omits rounds.
   RankWalk(std::uint32_t rank_class, const Program& program, const ProgramIndex& index,
            const Script& script, const FoldedChannels& channels, Meetings& meetings,
-           KernelClock clock, double start, JointInputs* joint = nullptr);
+           KernelClock clock, double start, JointInputs* joint = nullptr, RoundCut cut = {});
   RankWalk(RankWalk&&) = default;  // A copy would point into the original.
 
   /// Goes on as far as known times allow. Returns how many steps were taken. `only_clock` promises
@@ -130,6 +131,8 @@ class RankWalk {
   std::vector<std::string> stuck() const;
   /// Ends of the kernels that were steps of their own, in order.
   const std::vector<double>& kernel_ends() const { return kernel_ends_; }
+  /// Returns the times of the rounds before the cut. The walk must have a cut, and be done.
+  RoundTimes round_times() const;
 
  private:
   struct Lane {
@@ -146,6 +149,7 @@ class RankWalk {
     const double* joined = nullptr;    // the flag of the joint map that the lane has posted
     double* free = nullptr;            // when each of its streams has ended its ops so far
     const double* awaited = nullptr;   // the result of the last take()
+    const CallIndex* mark = nullptr;   // the next call that begins or follows a measured round
   };
 
   std::uint64_t advance_lane(Lane& lane);
@@ -165,10 +169,13 @@ class RankWalk {
   void apply_to(Lane& lane, Count num_streams, const MaxPlusMap& map, double cpu,
                 const double* group);
   void run_cpu();
+  void pass_mark(Lane& lane);
   std::uint32_t calls_done(const Lane& lane) const;
 
   std::vector<double> free_;  // the values of Lane::free
   JointInputs* joint_;
+  RoundCut cut_;
+  std::array<std::vector<double>, 3> marks_;  // `free_` at the cut, and one and two rounds earlier
   std::uint32_t rank_class_;
   const Program& program_;
   const ProgramIndex& index_;

@@ -19,10 +19,9 @@ struct MicrobatchCalls {
   std::uint32_t first = 0, last = 0, count = 0;
 };
 
-std::vector<MicrobatchCalls> calls_by_microbatch(std::span<const Call> calls,
-                                                 std::size_t num_microbatches) {
-  std::vector<MicrobatchCalls> microbatches(num_microbatches);
-  for (std::uint32_t position = 0; const Call& call : calls) {
+std::vector<MicrobatchCalls> calls_by_microbatch(const Program& program) {
+  std::vector<MicrobatchCalls> microbatches(called_microbatches(program));
+  for (std::uint32_t position = 0; const Call& call : program.calls) {
     MicrobatchCalls& own = microbatches[call.microbatch];
     if (own.count++ == 0) own.first = position;
     own.last = position++;
@@ -30,20 +29,13 @@ std::vector<MicrobatchCalls> calls_by_microbatch(std::span<const Call> calls,
   return microbatches;
 }
 
-/// In the steady state of a pipeline, a sequence of calls (a period) repeats. This struct describes
-/// the consecutive periods that are removed to shorten the step.
-struct OmittedPeriods {
-  std::size_t begin = 0;   ///< position of the first omitted call
-  std::size_t length = 0;  ///< the number of calls in one repetition of the steady state
-  /// The number of microbatches in one repetition of the steady-state call sequence.
-  std::size_t advance = 0;
-  std::size_t count = 0;
-};
-
 /// Finds the pipeline's steady state, a sequence of calls that repeats around the middle of the
-/// step, and returns the repetitions that can be omitted. `lifetime` is the largest distance in
-/// `calls` between the first and the last call of any microbatch.
-std::optional<OmittedPeriods> find_periods(std::span<const Call> calls, std::size_t lifetime) {
+/// step. `microbatches` are those of `calls`.
+std::optional<SteadyState> find_periods(std::span<const Call> calls,
+                                        std::span<const MicrobatchCalls> microbatches) {
+  std::size_t lifetime = 0;
+  for (const MicrobatchCalls& own : microbatches)
+    lifetime = std::max<std::size_t>(lifetime, own.last - own.first);
   const std::size_t middle = calls.size() / 2;
   // The number of calls compared so far, which is capped to keep the search linear.
   std::size_t compared = 0;
@@ -61,10 +53,11 @@ std::optional<OmittedPeriods> find_periods(std::span<const Call> calls, std::siz
     while (end + length < calls.size() && repeats(end)) ++end;
     while (begin > 0 && repeats(begin - 1)) --begin;
     if (end - begin >= kept)
-      return OmittedPeriods{.begin = begin + kept,
-                            .length = length,
-                            .advance = advance,
-                            .count = (end - begin - kept) / length + 1};
+      return SteadyState{.begin = begin,
+                         .end = end + length,
+                         .length = length,
+                         .advance = advance,
+                         .spare = (end - begin - kept) / length + 1};
     compared += end - begin;
   }
   return std::nullopt;
@@ -74,45 +67,42 @@ std::optional<OmittedPeriods> find_periods(std::span<const Call> calls, std::siz
 /// microbatch of the full step must still have the same number of calls under its new number.
 /// Returns false otherwise, for example if two microbatches were merged by getting the same number.
 bool has_counterparts(std::span<const MicrobatchCalls> microbatches, std::span<const Call> kept,
-                      const OmittedPeriods& omitted) {
+                      const SteadyState& steady, std::size_t count) {
+  const std::size_t cut = steady.end - count * steady.length;
   std::vector<std::uint32_t> counts(microbatches.size());
   for (const Call& call : kept) ++counts[call.microbatch];
   for (std::size_t id = 0; id < microbatches.size(); ++id) {
     const MicrobatchCalls& own = microbatches[id];
     const std::size_t periods =
-        own.last < omitted.begin
-            ? 0
-            : std::min(omitted.count, (own.last - omitted.begin) / omitted.length + 1);
-    if (own.count > 0 && counts[id - periods * omitted.advance] != own.count) return false;
+        own.last < cut ? 0 : std::min(count, (own.last - cut) / steady.length + 1);
+    if (own.count > 0 && counts[id - periods * steady.advance] != own.count) return false;
   }
   return true;
 }
 
-std::vector<Call> shortened(const Program& program) {
-  const std::vector<Call>& calls = program.calls;
-  const std::vector<MicrobatchCalls> microbatches =
-      calls_by_microbatch(calls, called_microbatches(program));
-  std::uint32_t lifetime = 0;
-  for (const MicrobatchCalls& own : microbatches)
-    lifetime = std::max(lifetime, own.last - own.first);
-  const std::optional<OmittedPeriods> omitted = find_periods(calls, lifetime);
-  if (!omitted) return calls;
-  std::vector<Call> kept(calls.data(), calls.data() + omitted->begin);
-  const auto shift = static_cast<std::uint32_t>(omitted->count * omitted->advance);
-  kept.reserve(calls.size() - omitted->count * omitted->length);
-  for (const Call& call :
-       std::span(calls).subspan(kept.size() + omitted->count * omitted->length)) {
-    if (call.microbatch < shift) return calls;
+}  // namespace
+
+std::optional<SteadyState> find_steady_state(const Program& program) {
+  return find_periods(program.calls, calls_by_microbatch(program));
+}
+
+std::optional<std::vector<Call>> without_periods(const Program& program, const SteadyState& steady,
+                                                 std::size_t count) {
+  const std::span<const Call> calls = program.calls;
+  std::vector<Call> kept(std::from_range, calls.first(steady.end - count * steady.length));
+  const auto shift = static_cast<std::uint32_t>(count * steady.advance);
+  for (const Call& call : calls.subspan(steady.end)) {
+    if (call.microbatch < shift) return std::nullopt;
     kept.push_back({.block = call.block, .microbatch = call.microbatch - shift});
   }
-  if (!has_counterparts(microbatches, kept, *omitted)) return calls;
+  if (!has_counterparts(calls_by_microbatch(program), kept, steady, count)) return std::nullopt;
   return kept;
 }
 
-}  // namespace
-
 ShortStep short_step(const Program& program) {
-  ShortStep step{.calls = shortened(program),
+  auto calls = find_steady_state(program).and_then(
+      [&](const SteadyState& steady) { return without_periods(program, steady, steady.spare); });
+  ShortStep step{.calls = calls ? std::move(*calls) : program.calls,
                  .is_called = std::vector<std::uint8_t>(program.blocks.size())};
   for (const Call& call : step.calls) {
     step.num_microbatches = std::max(step.num_microbatches, call.microbatch + 1);

@@ -20,11 +20,27 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <vector>
 
 #include "sim/program/program.h"
 
 namespace stepcast {
+
+/// The calls [begin, end) of a program, in which a period of `length` calls repeats with microbatch
+/// numbers that are higher by `advance` each time.
+struct SteadyState {
+  std::size_t begin = 0, end = 0, length = 0, advance = 0;
+  std::size_t spare = 0;  ///< the number of periods that short_step() omits
+};
+
+/// Returns the steady state around the middle of the step, if it outlasts every microbatch.
+std::optional<SteadyState> find_steady_state(const Program& program);
+
+/// Returns the calls of `program` without the last `count` periods of its steady state, or nothing
+/// if the later microbatches cannot be renumbered.
+std::optional<std::vector<Call>> without_periods(const Program& program, const SteadyState& steady,
+                                                 std::size_t count);
 
 struct ShortStep {
   std::vector<Call> calls;

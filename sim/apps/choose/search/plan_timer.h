@@ -27,12 +27,7 @@ class PlanTimer {
   /// between network solvers (network/flow_solver.h). `scenario` must be the constructor's scenario
   /// with a candidate plan filled in. `job` holds that plan's programs, and `memory` is their
   /// memory_report().
-  ///
-  /// If the step `is_long`, it is first simulated with three small numbers of microbatches. If
-  /// their times lie exactly on a line, the pipeline is in a steady state, and that line gives the
-  /// result.
-  Report report(const Scenario& scenario, const Job& job, const Report& memory,
-                bool is_long = false);
+  Report report(const Scenario& scenario, const Job& job, const Report& memory);
   /// Returns the microbatches that the last report() simulated, relative to those of its step.
   double simulated_share() const { return simulated_share_; }
 
@@ -54,7 +49,6 @@ class PlanTimer {
  private:
   SimulateOptions options();
   Simulation run(const Job& job);
-  std::optional<Simulation> run_shortened(const Scenario& scenario);
 
   std::vector<CostModel> models_;
   MixDetail detail_;

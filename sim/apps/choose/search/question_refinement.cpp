@@ -104,10 +104,10 @@ void QuestionSearch::try_neighbors() {
     from = best_;
     const FoundPlan best = result_.plans[*best_];
     const double excess = least_excess(best.plan).value_or(0), time = best.simulated_figure();
-    const double room = memory_limit_ + kMemoryBoundGap - best.memory_share;
+    const double memory_headroom = memory_limit_ + kMemoryBoundGap - best.memory_share;
     const auto suits = [&](const Candidate& other) {
       if (other.least > time * (1 - kLeastGainNearBest) || !are_neighbors(other.plan, best.plan) ||
-          other.bound.likely_memory_share() > best.bound.likely_memory_share() + room)
+          other.bound.likely_memory_share() > best.bound.likely_memory_share() + memory_headroom)
         return false;
       const std::optional<double> own = least_excess(other.plan);
       return other.likely * (1 + (own ? *own * kExcessOfVariant : excess * kExcessOfOther)) <

@@ -327,12 +327,13 @@ QuestionSearch::Trial QuestionSearch::run_trial(const Plan& plan, double memory_
   found.plan = plan;
   found.memory_share = trial.memory.fullest.share();
   found.risk = memory_risk(memory.memory);
-  const bool is_long = work_of_simulating(job, job.programs.size()) > kThoroughSimulation;
-  const Report& report = found.report.emplace(on.timer.report(scenario, job, memory, is_long));
+  const Report& report = found.report.emplace(on.timer.report(scenario, job, memory));
   found.step_time = report.step_time;
   found.expected_step_time = report.expected_step_time;
   least_correction_ = std::min(least_correction_, 1 / report.expected_speed());
-  work_ += std::llround(on.timer.simulated_share() *
+  // The budgets are set for whole steps. Only a step that would exhaust one counts as shortened.
+  const bool is_long = work_of_simulating(job, job.programs.size()) > kThoroughSimulation;
+  work_ += std::llround((is_long ? on.timer.simulated_share() : 1) *
                         static_cast<double>(work_of_simulating(job, on.timer.simulated_ranks())));
   // With variable-length samples, a plan takes one simulation per microbatch shape. Count the extra
   // simulations in the reported work (result_.work) but not in `work_`, so that they do not use up
