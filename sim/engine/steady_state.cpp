@@ -8,8 +8,9 @@
 namespace stepcast {
 namespace {
 
-/// The rounds of the steady state that remain. Two are measured, and it settles in the rest.
-constexpr std::size_t kKeptRounds = 3;
+/// One in kRoundsPerKept rounds of the steady state remains, within these limits. Two are measured,
+/// and it settles in the others, which takes longest if the GPUs wait for their CPUs.
+constexpr std::size_t kRoundsPerKept = 7, kLeastKept = 3, kMostKept = 6;
 /// A shortened step that turns out not to be steady is wasted, so it must save this share of calls.
 constexpr double kLeastSaving = 1.0 / 3;
 /// A step with fewer ops takes less time to simulate than to prepare.
@@ -49,8 +50,8 @@ std::optional<ShortenedJob> shorten(const Job& job, const std::vector<ProgramInd
   std::size_t rounds = kNone;
   for (const SteadyState& steady : states)
     rounds = std::min(rounds, (steady.end - steady.begin) / steady.length * steady.advance / round);
-  if (rounds <= kKeptRounds) return std::nullopt;
-  rounds -= kKeptRounds;
+  if (rounds <= kLeastKept) return std::nullopt;
+  rounds -= std::clamp(rounds / kRoundsPerKept, kLeastKept, kMostKept);
   ShortenedJob shortened;
   double all = 0, kept = 0;
   for (std::size_t id = 0; id < states.size(); ++id) {

@@ -68,7 +68,8 @@ std::optional<SteadyState> find_periods(std::span<const Call> calls,
 /// Returns false otherwise, for example if two microbatches were merged by getting the same number.
 bool has_counterparts(std::span<const MicrobatchCalls> microbatches, std::span<const Call> kept,
                       const SteadyState& steady, std::size_t count) {
-  const std::size_t cut = steady.end - count * steady.length;
+  // The last period counts as kept, since later calls may belong to its microbatch.
+  const std::size_t cut = steady.end - (count + 1) * steady.length;
   std::vector<std::uint32_t> counts(microbatches.size());
   for (const Call& call : kept) ++counts[call.microbatch];
   for (std::size_t id = 0; id < microbatches.size(); ++id) {
