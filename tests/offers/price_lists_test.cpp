@@ -194,7 +194,7 @@ TEST(PriceLists, OnlyTheRowsThatAreValidTodayCount) {
         "Availability\n2,H100,No stock\n2,H100,Out of capacity\n3,H100,now",
         "Availability\n2,H100,Not yet available\n3,H100,Limited availability only",
         "comment\n2,H100,Out of stock\n2,H100,currently unavailable\n3,H100,Sold in 8-GPU nodes",
-        "comment\n2,H100,Fully booked\n2,H100,Coming soon\n3,H100,None",
+        "comment\n2,H100,Fully booked\n2,H100,Coming soon\n3,H100,Not limited",
         "valid_until\n2,H100,14.10.2026\n3,H100,15.10.2026",
         "Availability\n2,H100,Sold out\n2,H100,0\n2,H100,2027-01-01\n3,H100,now"})
     EXPECT_EQ(reading_of(std::string("price,gpu,") + rows), "H100-SXM-80GB 3 on_demand 0 0\n")
@@ -259,6 +259,7 @@ TEST(PriceLists, WhatCannotBeReadIsRefusedWithItsLineAndValue) {
            {"gpu,price\nH100,2\nH200,cheap", ":3: price = \"cheap\" is not one price"},
            {"gpu,price,discount\nH100,2,30", ":2: discount = \"30\" has no clear unit"},
            {"gpu,price,available\nH100,2,16 of 64", ":2: available = \"16 of 64\" is unclear"},
+           {"gpu,price,available,comment\nH100,2,-,Not in stock until May", "may say that"},
            {"gpu,price,available\nH100,2,1 node", ":2: available = \"1 node\" is unclear"},
            {"gpu,price,comment\nH100,2,booked until May", ":2: comment = \"booked until May\" may"},
            {"gpu,price,available\nH100,2,in 6 weeks", ":2: available = \"in 6 weeks\" is unclear"},

@@ -28,6 +28,12 @@ std::string_view money_unit_of(std::string_view field) {
   return field == "electricity_price" ? "USD/kWh" : "";
 }
 
+/// Returns the number of instances or GPUs in stock, or 0 if the row states none.
+std::int64_t stock_of(const QuoteRow& row) {
+  const std::string text = row.text("available");
+  return read_quoted_date(text, true) ? 0 : read_count(text).value_or(QuotedCount{}).number;
+}
+
 class SheetReader {
  public:
   SheetReader(const QuoteSheet& sheet, const ColumnMapping& mapping, GpuFinder& gpus,
@@ -92,6 +98,7 @@ class SheetReader {
         marks_[&column].add(read_price(text, DecimalMark::kUnknown).mark);
     }
     if (!rows_.empty()) fill_merged_cells(row, rows_.back());
+    counts_stock_ |= stock_of(row) > 1;
     rows_.push_back(std::move(row));
   }
 
@@ -349,8 +356,9 @@ class SheetReader {
       assume(
           R"(a job uses only one instance that is smaller than a node; "max_gpus" changes that)");
     }
-    if (const std::int64_t stock = units_in_stock(row, is_day_first_); size.fixed + size.most == 0)
-      size.most = stock * std::max<std::int64_t>(size.instance, 1);
+    require_clear_stock(row, is_day_first_);
+    if (counts_stock_ && size.fixed + size.most == 0)
+      size.most = stock_of(row) * std::max<std::int64_t>(size.instance, 1);
     if (size.fixed > 0) offer.numbers["gpus"] = static_cast<double>(size.fixed);
     if (size.most > 0) offer.numbers["max_gpus"] = static_cast<double>(size.most);
   }
@@ -451,6 +459,7 @@ class SheetReader {
   GpuFinder& gpus_;
   QuotedDate today_;
   bool is_day_first_ = false, has_merged_cells_ = false;
+  bool counts_stock_ = false;  ///< If not, a 1 under `available` is a yes.
   std::vector<QuoteRow> rows_;
   std::map<const QuoteColumn*, MarkCounts> marks_;  ///< the decimal marks of each column's amounts
 

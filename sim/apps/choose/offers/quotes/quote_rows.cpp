@@ -104,6 +104,13 @@ QuotedTerm term_in_remark(const std::string& text) {
   return {};
 }
 
+/// Returns whether a remark may say that an offer cannot be had.
+bool doubts_stock(const std::string& remark) {
+  const QuoteWords words = quote_words(remark);
+  const std::vector<std::string> lists = word_table("no_stock").front();
+  return has_word(words, lists[0]) || (has_word(words, lists[1]) && has_word(words, "no not out"));
+}
+
 }  // namespace
 
 std::vector<QuoteCell> QuoteRow::of(std::string_view fields) const {
@@ -291,35 +298,27 @@ QuotedTerm term_of_row(const QuoteRow& row) {
 }
 
 std::optional<QuoteCell> sold_out_cell(const QuoteRow& row) {
-  for (const QuoteCell& cell : row.of("available max_gpus remark comment")) {
-    const std::string& field = cell.column->field;
-    const auto count = read_count(cell.text);
-    if (field == "max_gpus" && count && count->number == 0 && cell.text.starts_with('0'))
+  for (const QuoteCell& cell : row.of("available max_gpus remark comment"))
+    if (const std::string& field = cell.column->field;
+        (read_availability(cell.text) == false &&
+         (field == "available" || doubts_stock(cell.text))) ||
+        (field == "max_gpus" && cell.text.starts_with('0') &&
+         read_count(cell.text).value_or(QuotedCount{}).number == 0))
       return cell;
-    // Elsewhere, a plain "no" answers another question.
-    if (read_availability(cell.text) == false &&
-        (field == "available" || (!count && !read_yes_or_no(cell.text))))
-      return cell;
-  }
   return std::nullopt;
 }
 
-std::int64_t units_in_stock(const QuoteRow& row, bool is_day_first) {
-  const std::vector<QuoteCell> cells = row.of("available");
-  for (const QuoteCell& cell : cells.empty() ? row.of("remark comment") : std::vector<QuoteCell>{})
-    if (has_word(with_keywords(quote_words(cell.text), "stock"), word_list("no_stock")) &&
-        !read_availability(cell.text))
-      throw row.error(cell, R"(may say that the offer is not available; add a column "available", )"
-                            "or available:=yes to --columns");
-  std::int64_t units = 0;
-  for (const QuoteCell& cell : cells) {
-    if (is_blank_cell(cell.text) || read_quoted_date(cell.text, is_day_first)) continue;
-    if (!read_availability(cell.text))
+void require_clear_stock(const QuoteRow& row, bool is_day_first) {
+  std::vector<QuoteCell> cells = row.of("available");
+  std::erase_if(cells, [](const QuoteCell& cell) { return is_blank_cell(cell.text); });
+  for (const QuoteCell& cell : cells)
+    if (!read_quoted_date(cell.text, is_day_first) && !read_availability(cell.text))
       throw row.error(cell, R"(is unclear; write "yes", "no", a date or the bare number of )"
                             R"(instances in stock, or give a number of GPUs as "max_gpus")");
-    units = read_count(cell.text).value_or(QuotedCount{}).number;
-  }
-  return units > 1 ? units : 0;
+  for (const QuoteCell& cell : row.of("remark comment"))
+    if (cells.empty() && doubts_stock(cell.text))
+      throw row.error(cell, R"(may say that the offer is not available; add a column "available", )"
+                            "or available:=yes to --columns");
 }
 
 std::string network_of_row(const QuoteRow& row) {

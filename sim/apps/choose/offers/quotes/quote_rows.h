@@ -80,9 +80,8 @@ QuotedTerm term_of_row(const QuoteRow& row);
 /// Returns the cell that says that the row's offer cannot be had, if there is one.
 std::optional<QuoteCell> sold_out_cell(const QuoteRow& row);
 
-/// Returns the number of instances or GPUs that `available` states, or 0 for any number. A 1 is a
-/// yes. Throws if the cell or a remark leaves the stock unclear.
-std::int64_t units_in_stock(const QuoteRow& row, bool is_day_first);
+/// Throws if `available` or a remark leaves it unclear whether the row's offer can be had.
+void require_clear_stock(const QuoteRow& row, bool is_day_first);
 
 /// Returns the row's description of the network, such as "8x400G InfiniBand", or "" if it has none.
 std::string network_of_row(const QuoteRow& row);
