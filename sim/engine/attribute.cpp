@@ -137,6 +137,7 @@ void add_rounds(const RankAccount& before, const RankAccount& after, double roun
       add([&](auto& of) -> auto& { return of.time.waits[i].*time; });
   for (std::size_t i = 0; i < account.compute_by_kind.size(); ++i)
     add([&](auto& of) -> auto& { return of.compute_by_kind[i]; });
+  account.time.tail = std::max(account.time.tail, Seconds(0));  // It can be a rounding error.
 }
 
 /// With `kOpByOp`, the walk takes no shortcut and records spans.

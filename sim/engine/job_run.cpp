@@ -426,12 +426,15 @@ class JobRun {
 }  // namespace
 
 Simulation run_job(const PreparedJob& job, const JobCosts& costs, const EngineChoices& choices) {
+  const auto run = [&](const ShortenedJob* shortened) {
+    if (choices.simulated_share) *choices.simulated_share += shortened ? shortened->share : 1;
+    return JobRun(job, costs, choices, shortened).run();
+  };
   std::optional<Simulation> steady;
-  if (job.shortened && choices.extrapolates)
-    steady = JobRun(job, costs, choices, &*job.shortened).run();
+  if (job.shortened && choices.extrapolates) steady = run(&*job.shortened);
   if (steady && !(choices.with_account && (job.options.spans || job.options.traffic)))
     return std::move(*steady);
-  Simulation whole = JobRun(job, costs, choices).run().value();
+  Simulation whole = run(nullptr).value();
   if (!steady) return whole;
   // The figures must not depend on whether a trace is asked for.
   steady->trace = std::move(whole.trace);

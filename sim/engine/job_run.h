@@ -22,6 +22,8 @@ struct EngineChoices {
   bool joint_maps = false;
   /// Omits most of a long steady state, which may change times slightly (steady_state.h).
   bool extrapolates = true;
+  /// If set, a run adds the calls that it has simulated, relative to those of the whole step.
+  double* simulated_share = nullptr;
   /// The one choice that is meant to change results: how lucky the hash of a fabric with hashed
   /// cables is.
   HashOutcome hash = HashOutcome::kMean;

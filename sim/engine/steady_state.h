@@ -19,8 +19,9 @@
 
 namespace stepcast {
 
-/// The largest uncertainty of an extrapolated step time, as a fraction of it.
-inline constexpr double kMaxExtrapolationError = 5e-4;
+/// The largest uncertainty of an extrapolated step time, as a fraction of it. It is this
+/// small because stages that still drift apart also change what they wait for.
+inline constexpr double kMaxExtrapolationError = 2e-5;
 
 /// Where a program's calls omit rounds. The default omits none.
 struct RoundCut {

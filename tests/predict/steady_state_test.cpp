@@ -23,9 +23,9 @@ job_test::JobCase long_step(std::uint32_t seed) {
   const int pp = one_of({1, 2, 4}), tp = one_of({1, 2}), chunks = pp > 1 ? one_of({1, 2}) : 1;
   const bool has_experts = one_of({0, 0, 1}) == 1, overlaps = one_of({0, 1}) == 1;
   job_test::JobCase job{.model = has_experts ? "qwen3-30b-a3b" : "llama3-8b", .layers = 32};
-  job.plan = std::format(R"("tp": {}, "pp": {}, "dp": 8, "virtual_stages": {}, "zero_stage": 1, )"
+  job.plan = std::format(R"("tp": {}, "pp": {}, "dp": 8, "virtual_stages": {}, "zero_stage": {}, )"
                          R"("sequence_parallel": {}, "overlap_grad_reduce": {})",
-                         tp, pp, chunks, tp > 1, overlaps);
+                         tp, pp, chunks, one_of({1, 1, 2}), tp > 1, overlaps);
   if (has_experts) job.plan += R"(, "ep": 8)";
   if (chunks > 1) job.plan += R"(, "schedule": "interleaved")";
   job.batch = 8 * one_of({96, 128, 200});
@@ -68,12 +68,13 @@ TEST(SteadyState, EveryTimeIsWithinTheBoundOfTheWholeStep) {
       EXPECT_NEAR(sum / steady.step_time, 1, 1e-9);
     }
   }
-  EXPECT_GE(shortened, 2 * kCases / 3);
+  EXPECT_GE(shortened, kCases / 2);
 }
 
 TEST(SteadyState, ATraceHasEveryMicrobatchAndChangesNoFigure) {
   const Scenario scenario =
-      job_test::JobCase{.layers = 32, .plan = R"("pp": 2, "dp": 1)", .batch = 256}.scenario();
+      job_test::JobCase{.layers = 32, .plan = R"("pp": 2, "dp": 1)", .batch = 256, .seq_len = 4096}
+          .scenario();
   SimulateOptions options;
   options.spans = true;
   const Simulation traced = simulate_step(scenario, true, options);
@@ -83,19 +84,19 @@ TEST(SteadyState, ATraceHasEveryMicrobatchAndChangesNoFigure) {
   EXPECT_EQ(traced.step_time, simulate_step(scenario, true).step_time);
 }
 
-// 100 omitted rounds of 1 s and a shortened step of 5 s allow an error of 0.0525 s.
+// 100 omitted rounds of 1 s and a shortened step of 5 s allow an error of 0.0021 s.
 TEST(SteadyState, IsNotExtrapolatedIfItsRoundsDisagree) {
   const RoundTimes steady{.shortest = 1, .longest = 1, .last = 1, .cpu = 1};
   const auto with = [&](const RoundTimes& other) {
     return omitted_time(std::array{steady, other}, 100, 5);
   };
-  EXPECT_EQ(with({.shortest = 0.9995, .longest = 1, .last = 1, .cpu = 1}), 100);
-  EXPECT_FALSE(with({.shortest = 0.9994, .longest = 1, .last = 1, .cpu = 1}));
+  EXPECT_EQ(with({.shortest = 0.99998, .longest = 1, .last = 1, .cpu = 1}), 100);
+  EXPECT_FALSE(with({.shortest = 0.99997, .longest = 1, .last = 1, .cpu = 1}));
   // This CPU would gain a lead of 1 s, which could hide its launches at the end of the step.
   EXPECT_TRUE(
-      with({.shortest = 1, .longest = 1, .last = 1, .cpu = 0.99, .exposed_launches = 0.05}));
+      with({.shortest = 1, .longest = 1, .last = 1, .cpu = 0.99, .exposed_launches = 0.002}));
   EXPECT_FALSE(
-      with({.shortest = 1, .longest = 1, .last = 1, .cpu = 0.99, .exposed_launches = 0.06}));
+      with({.shortest = 1, .longest = 1, .last = 1, .cpu = 0.99, .exposed_launches = 0.003}));
 }
 
 }  // namespace

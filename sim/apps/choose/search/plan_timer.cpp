@@ -27,10 +27,10 @@ std::size_t PlanTimer::count_simulated_ranks(const Job& job) {
 Simulation PlanTimer::run(const Job& job) {
   EngineChoices choices;
   choices.solver = solver_.get();
+  choices.simulated_share = &(simulated_share_ = 0);
   const PreparedJob prepared(job, network_->fabric(), options());
   Simulation simulation = run_job_in_lanes(prepared, models_.front(), choices);
   simulated_ranks_ = simulation.ranks.size();
-  simulated_share_ = prepared.shortened ? prepared.shortened->share : 1;
   return simulation;
 }
 
