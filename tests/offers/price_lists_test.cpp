@@ -159,6 +159,8 @@ TEST(PriceLists, StandardHeadingsNeedNoMapping) {
            {"gpu,price,instance\nA10G,1.01,g5.xlarge", "A10G 1.01 on_demand 0 0\n"},
            {"gpu,price,variant\nA100,2,PCIe (SXM: $2.19)", "A100-PCIe-80GB 2 on_demand 0 0\n"},
            {"gpu,price,label\nH100,2,capacity-block", "H100-SXM-80GB 2 block 0 0\n"},
+           {"gpu,price,remark\nH100,2,\"In stock, no setup fee\"",
+            "H100-SXM-80GB 2 on_demand 0 0\n"},
            {"gpu,price,available\nH100,2,Unknown", "H100-SXM-80GB 2 on_demand 0 0\n"},
            {"gpu,price,term\nH100,2,non-spot", "H100-SXM-80GB 2 on_demand 0 0\n"},
            {"gpu,price,term\nH100,2,on demand (billed monthly)", "H100-SXM-80GB 2 on_demand 0 0\n"},
@@ -176,6 +178,18 @@ TEST(PriceLists, StandardHeadingsNeedNoMapping) {
            {"provider,gpu,price,months\na,H100,2,12\nb,H100,3,",
             "H100-SXM-80GB 2 reserved 8760 0\nH100-SXM-80GB 3 on_demand 0 0\n"}})
     EXPECT_EQ(reading_of(table), offers) << table;
+}
+
+TEST(PriceLists, AStockCountsWhatItsHeadingNames) {
+  ScratchFolder folder;
+  for (const auto& [heading, gpus] :
+       {std::pair("GPUs in stock", 4), std::pair("GPU availability", 4),
+        std::pair("Available GPU nodes", 32), std::pair("Stock", 32)}) {
+    const std::string file = folder.write(
+        "q.csv", std::string("gpu,gpus_per_node,price_per_gpu_hour,") + heading + "\nH100,8,2,4\n");
+    const SheetOptions options{.columns = {proposal_for(file)}, .today = kQuoteDay};
+    EXPECT_EQ(load_offers(file, kQuoteLibrary, {}, options).at(0).max_gpus, gpus) << heading;
+  }
 }
 
 TEST(PriceLists, OnlyTheRowsThatAreValidTodayCount) {
@@ -259,7 +273,8 @@ TEST(PriceLists, WhatCannotBeReadIsRefusedWithItsLineAndValue) {
            {"gpu,price\nH100,2\nH200,cheap", ":3: price = \"cheap\" is not one price"},
            {"gpu,price,discount\nH100,2,30", ":2: discount = \"30\" has no clear unit"},
            {"gpu,price,available\nH100,2,16 of 64", ":2: available = \"16 of 64\" is unclear"},
-           {"gpu,price,available,comment\nH100,2,-,Not in stock until May", "may say that"},
+           {"gpu,price,available,comment\nH100,2,-,Not in stock until May",
+            ":2: comment = \"Not in"},
            {"gpu,price,available\nH100,2,1 node", ":2: available = \"1 node\" is unclear"},
            {"gpu,price,comment\nH100,2,booked until May", ":2: comment = \"booked until May\" may"},
            {"gpu,price,available\nH100,2,in 6 weeks", ":2: available = \"in 6 weeks\" is unclear"},

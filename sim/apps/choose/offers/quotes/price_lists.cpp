@@ -357,8 +357,13 @@ class SheetReader {
           R"(a job uses only one instance that is smaller than a node; "max_gpus" changes that)");
     }
     require_clear_stock(row, is_day_first_);
-    if (counts_stock_ && size.fixed + size.most == 0)
-      size.most = stock_of(row) * std::max<std::int64_t>(size.instance, 1);
+    if (counts_stock_ && size.fixed + size.most == 0 && stock_of(row) > 0) {
+      // The stock counts the row's instances, unless its heading has a unit.
+      const QuoteWords heading = quote_words(row.of("available").front().column->text);
+      const bool counts_nodes = has_word(heading, "node* server* instance* machine*");
+      const std::int64_t each = size.instance > 0 ? size.instance : counts_nodes ? node : 1;
+      size.most = stock_of(row) * (!counts_nodes && has_word(heading, "gpu* card*") ? 1 : each);
+    }
     if (size.fixed > 0) offer.numbers["gpus"] = static_cast<double>(size.fixed);
     if (size.most > 0) offer.numbers["max_gpus"] = static_cast<double>(size.most);
   }

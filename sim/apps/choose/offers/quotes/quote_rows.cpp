@@ -106,9 +106,12 @@ QuotedTerm term_in_remark(const std::string& text) {
 
 /// Returns whether a remark may say that an offer cannot be had.
 bool doubts_stock(const std::string& remark) {
-  const QuoteWords words = quote_words(remark);
   const std::vector<std::string> lists = word_table("no_stock").front();
-  return has_word(words, lists[0]) || (has_word(words, lists[1]) && has_word(words, "no not out"));
+  return std::ranges::any_of(split_at(remark, ",;."), [&](const std::string& clause) {
+    const QuoteWords words = quote_words(clause);
+    return has_word(words, lists[0]) ||
+           (has_word(words, lists[1]) && has_word(words, "no none not out"));
+  });
 }
 
 }  // namespace
@@ -316,7 +319,7 @@ void require_clear_stock(const QuoteRow& row, bool is_day_first) {
       throw row.error(cell, R"(is unclear; write "yes", "no", a date or the bare number of )"
                             R"(instances in stock, or give a number of GPUs as "max_gpus")");
   for (const QuoteCell& cell : row.of("remark comment"))
-    if (cells.empty() && doubts_stock(cell.text))
+    if (cells.empty() && doubts_stock(cell.text) && !read_availability(cell.text))
       throw row.error(cell, R"(may say that the offer is not available; add a column "available", )"
                             "or available:=yes to --columns");
 }
