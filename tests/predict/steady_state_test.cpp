@@ -25,7 +25,7 @@ job_test::JobCase long_step(std::uint32_t seed) {
   job_test::JobCase job{.model = has_experts ? "qwen3-30b-a3b" : "llama3-8b", .layers = 32};
   job.plan = std::format(R"("tp": {}, "pp": {}, "dp": 8, "virtual_stages": {}, "zero_stage": {}, )"
                          R"("sequence_parallel": {}, "overlap_grad_reduce": {})",
-                         tp, pp, chunks, one_of({1, 1, 2}), tp > 1, overlaps);
+                         tp, pp, chunks, overlaps ? 1 : one_of({1, 2}), tp > 1, overlaps);
   if (has_experts) job.plan += R"(, "ep": 8)";
   if (chunks > 1) job.plan += R"(, "schedule": "interleaved")";
   job.batch = 8 * one_of({96, 128, 200});

@@ -27,7 +27,8 @@ std::size_t PlanTimer::count_simulated_ranks(const Job& job) {
 Simulation PlanTimer::run(const Job& job) {
   EngineChoices choices;
   choices.solver = solver_.get();
-  choices.simulated_share = &(simulated_share_ = 0);
+  simulated_share_ = 0;
+  choices.simulated_share = &simulated_share_;
   const PreparedJob prepared(job, network_->fabric(), options());
   Simulation simulation = run_job_in_lanes(prepared, models_.front(), choices);
   simulated_ranks_ = simulation.ranks.size();

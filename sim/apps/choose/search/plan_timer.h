@@ -28,7 +28,7 @@ class PlanTimer {
   /// with a candidate plan filled in. `job` holds that plan's programs, and `memory` is their
   /// memory_report().
   Report report(const Scenario& scenario, const Job& job, const Report& memory);
-  /// Returns the microbatches that the last report() simulated, relative to those of its step.
+  /// Returns EngineChoices::simulated_share of the last simulation.
   double simulated_share() const { return simulated_share_; }
 
   /// Returns how many ranks report() would simulate for `job`, or 0 if that is unknown. Each class
