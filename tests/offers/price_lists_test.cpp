@@ -159,8 +159,6 @@ TEST(PriceLists, StandardHeadingsNeedNoMapping) {
            {"gpu,price,instance\nA10G,1.01,g5.xlarge", "A10G 1.01 on_demand 0 0\n"},
            {"gpu,price,variant\nA100,2,PCIe (SXM: $2.19)", "A100-PCIe-80GB 2 on_demand 0 0\n"},
            {"gpu,price,label\nH100,2,capacity-block", "H100-SXM-80GB 2 block 0 0\n"},
-           {"gpu,price,remark\nH100,2,\"In stock, no setup fee\"",
-            "H100-SXM-80GB 2 on_demand 0 0\n"},
            {"gpu,price,available\nH100,2,Unknown", "H100-SXM-80GB 2 on_demand 0 0\n"},
            {"gpu,price,term\nH100,2,non-spot", "H100-SXM-80GB 2 on_demand 0 0\n"},
            {"gpu,price,term\nH100,2,on demand (billed monthly)", "H100-SXM-80GB 2 on_demand 0 0\n"},
@@ -178,6 +176,12 @@ TEST(PriceLists, StandardHeadingsNeedNoMapping) {
            {"provider,gpu,price,months\na,H100,2,12\nb,H100,3,",
             "H100-SXM-80GB 2 reserved 8760 0\nH100-SXM-80GB 3 on_demand 0 0\n"}})
     EXPECT_EQ(reading_of(table), offers) << table;
+}
+
+TEST(PriceLists, ANegationInAnotherClauseCastsNoDoubtOnTheStock) {
+  EXPECT_EQ(reading_of("gpu,price,comment\nH100,2,\"In stock, no setup fee\"",
+                       "gpu=gpu,price=price:hour,comment=comment"),
+            "H100-SXM-80GB 2 on_demand 0 0\n");
 }
 
 TEST(PriceLists, AStockCountsWhatItsHeadingNames) {
@@ -261,6 +265,7 @@ TEST(PriceLists, WhatCannotBeReadIsRefusedWithItsLineAndValue) {
             ":2: discount = \"10% for 12 months\" depends on a term"},
            {"gpu,price,term,comment\nH100,2,on demand,3 month minimum",
             ":2: comment = \"3 month minimum\" contradicts"},
+           {"gpu,price,max_gpus\nH100,2,16 of 64", ":2: max_gpus = \"16 of 64\""},
            {"gpu,price,max_gpus\nH100,2,None", ":2: max_gpus = \"None\""},
            {"gpu,price,comment\nH100,2,Sold out", ":2: is not available"},
            {"gpu,price,comment\nH100,2,plus $500 for setup", ": has columns or text whose meaning"},

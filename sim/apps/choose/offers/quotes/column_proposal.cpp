@@ -26,7 +26,8 @@ bool is_date_cell(const std::string& cell) { return read_quoted_date(cell, true)
 bool is_count_cell(const std::string& cell) { return read_count(cell).has_value(); }
 bool is_flag_cell(const std::string& cell) { return read_yes_or_no(cell).has_value(); }
 bool is_stock_cell(const std::string& cell) {
-  return read_availability(cell) || is_date_cell(cell) || is_count_cell(cell);
+  return read_availability(cell) || is_date_cell(cell) || is_count_cell(cell) ||
+         cell.contains(" of ");
 }
 bool is_unit_cell(const std::string& cell) {
   return read_price_unit(quote_words(cell)).rest.empty();

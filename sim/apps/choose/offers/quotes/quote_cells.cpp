@@ -342,7 +342,8 @@ std::optional<QuotedCount> read_count(const std::string& text) {
       count.bound = CountBound::kAtLeast;
     } else if (is_listed(word, "up max maximum")) {
       count.bound = CountBound::kAtMost;
-    } else if (!is_listed(word, "x at to of total")) {
+    } else if (!is_listed(word, "x at to of total") ||
+               (word == "of" && !count.counts_nodes && !numbers.empty())) {  // "16 of 64"
       return std::nullopt;
     }
   }
