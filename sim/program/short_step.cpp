@@ -103,7 +103,7 @@ std::optional<std::vector<Call>> without_periods(const Program& program, const S
 ShortStep short_step(const Program& program) {
   auto calls = find_steady_state(program).and_then(
       [&](const SteadyState& steady) { return without_periods(program, steady, steady.spare); });
-  ShortStep step{.calls = calls ? std::move(*calls) : program.calls,
+  ShortStep step{.calls = std::move(calls).value_or(program.calls),
                  .is_called = std::vector<std::uint8_t>(program.blocks.size())};
   for (const Call& call : step.calls) {
     step.num_microbatches = std::max(step.num_microbatches, call.microbatch + 1);

@@ -244,7 +244,7 @@ void choose_row(JobSweep& sweep) {
   sweep.has_different_jobs = varies_work(sweep.fields) || shows_different_work(sweep);
   if (sweep.has_different_jobs || sweep.study) return;
   const ComparedKeys keys = sweep.compared_keys();
-  const std::string key = keys.of(sweep.goal);
+  const std::string& key = keys.of(sweep.goal);
   const auto runs = [&](const SweepRow& row) {
     return row.number(key) &&
            !std::ranges::count(row.answer->notes, "framework_cannot_run", &Note::code);
