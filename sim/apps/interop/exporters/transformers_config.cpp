@@ -325,8 +325,8 @@ std::string transformers_config(const Scenario& scenario, const std::string& own
       return !own.member("auto_map") ||
              (!family_named(*type) && !describe_config(own).member("error"));
     };
-    if (type && text_part(own).path() == own.path() && describes_model(own, scenario, true) &&
-        is_built_in()) {
+    if (type && text_part(own).path() == own.path() && !own.member("vision_config") &&
+        describes_model(own, scenario, true) && is_built_in()) {
       JsonWriter json;
       copy_json(json, own);
       return json.text();
