@@ -65,9 +65,10 @@ class Launchers(unittest.TestCase):
                     self.assertIn(run.returncode, (2, 3), run.stderr)
                     verdicts["refused" if gpus else "refused by both"].append(command)
                     continue
-                found = json.loads(run.stdout)["num_gpus"]
+                scenario = json.loads(run.stdout)
+                found, per_node = scenario["num_gpus"], scenario.get("placement", {}).get("gpus_per_node", 8)
                 named = re.search(r"the launcher has (\d+) node", run.stderr)
-                found_nodes = int(named[1]) if named else -(-found // 8)
+                found_nodes = int(named[1]) if named else -(-found // per_node)
                 verdict = "other GPUs" if found != gpus else "other nodes" if found_nodes != nodes else "same"
                 verdicts[verdict].append(f"{command}: {found} on {found_nodes} for {gpus} on {nodes}")
             print(program.split()[0], {verdict: len(commands) for verdict, commands in verdicts.items()})
