@@ -184,16 +184,27 @@ TEST(PriceLists, ANegationInAnotherClauseCastsNoDoubtOnTheStock) {
             "H100-SXM-80GB 2 on_demand 0 0\n");
 }
 
-TEST(PriceLists, AStockCountsWhatItsHeadingNames) {
+TEST(PriceLists, ALimitCountsWhatItsHeadingNames) {
   ScratchFolder folder;
-  for (const auto& [heading, gpus] :
-       {std::pair("GPUs in stock", 4), std::pair("GPU availability", 4),
-        std::pair("Available GPU nodes", 32), std::pair("Stock", 32)}) {
-    const std::string file = folder.write(
-        "q.csv", std::string("gpu,gpus_per_node,price_per_gpu_hour,") + heading + "\nH100,8,2,4\n");
-    const SheetOptions options{.columns = {proposal_for(file)}, .today = kQuoteDay};
+  for (const auto& [heading, count, gpus] :
+       {std::tuple("GPUs in stock", "4", 4), std::tuple("GPU availability", "4", 4),
+        std::tuple("Available GPU nodes", "4", 32), std::tuple("Stock", "4", 32),
+        std::tuple("Max nodes available", "4", 32), std::tuple("Max GPUs", "16", 16),
+        std::tuple("Nodes available", "1", 8)}) {
+    const std::string file =
+        folder.write("q.csv", std::string("gpu,gpus_per_node,price_per_gpu_hour,") + heading +
+                                  "\nH100,8,2," + count + "\n");
+    SheetOptions options{.today = kQuoteDay};
+    if (const std::string columns = proposal_for(file); !columns.empty())
+      options.columns = {columns};
     EXPECT_EQ(load_offers(file, kQuoteLibrary, {}, options).at(0).max_gpus, gpus) << heading;
   }
+}
+
+TEST(PriceLists, AnAvailabilityOfRegionsIsNoStock) {
+  ScratchFolder folder;
+  const std::string file = folder.write("q.csv", "gpu,price,availability\nH100,2,Rest of world\n");
+  EXPECT_EQ(offer_lines(file, proposal_for(file)), "H100-SXM-80GB 2 on_demand 0 0\n");
 }
 
 TEST(PriceLists, OnlyTheRowsThatAreValidTodayCount) {

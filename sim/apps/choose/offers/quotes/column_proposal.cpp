@@ -26,8 +26,9 @@ bool is_date_cell(const std::string& cell) { return read_quoted_date(cell, true)
 bool is_count_cell(const std::string& cell) { return read_count(cell).has_value(); }
 bool is_flag_cell(const std::string& cell) { return read_yes_or_no(cell).has_value(); }
 bool is_stock_cell(const std::string& cell) {
+  const QuoteWords words = quote_words(cell);
   return read_availability(cell) || is_date_cell(cell) || is_count_cell(cell) ||
-         cell.contains(" of ");
+         (has_word(words, "of") && is_count_cell(words.front()));
 }
 bool is_unit_cell(const std::string& cell) {
   return read_price_unit(quote_words(cell)).rest.empty();

@@ -98,7 +98,9 @@ class SheetReader {
         marks_[&column].add(read_price(text, DecimalMark::kUnknown).mark);
     }
     if (!rows_.empty()) fill_merged_cells(row, rows_.back());
-    counts_stock_ |= stock_of(row) > 1;
+    for (const QuoteCell& cell : row.of("available"))
+      counts_stock_ |= stock_of(row) > 1 ||
+                       has_word(quote_words(cell.column->text), "nodes servers instances gpus");
     rows_.push_back(std::move(row));
   }
 
@@ -359,10 +361,11 @@ class SheetReader {
     require_clear_stock(row, is_day_first_);
     if (counts_stock_ && size.fixed + size.most == 0 && stock_of(row) > 0) {
       // The stock counts the row's instances, unless its heading has a unit.
-      const QuoteWords heading = quote_words(row.of("available").front().column->text);
-      const bool counts_nodes = has_word(heading, "node* server* instance* machine*");
+      const std::string& heading = row.of("available").front().column->text;
+      const bool counts_nodes = heading_counts_nodes(heading);
       const std::int64_t each = size.instance > 0 ? size.instance : counts_nodes ? node : 1;
-      size.most = stock_of(row) * (!counts_nodes && has_word(heading, "gpu* card*") ? 1 : each);
+      size.most = stock_of(row) *
+                  (!counts_nodes && has_word(quote_words(heading), "gpu* card*") ? 1 : each);
     }
     if (size.fixed > 0) offer.numbers["gpus"] = static_cast<double>(size.fixed);
     if (size.most > 0) offer.numbers["max_gpus"] = static_cast<double>(size.most);

@@ -20,7 +20,8 @@ constexpr EmbeddedFile kQuoteWords[] = {
 };
 
 constexpr auto kQuotedTimes = time_words("s", "y");
-constexpr std::string_view kNodeWords = "node nodes instance instances server servers machine vm";
+constexpr std::string_view kNodeWords =
+    "node nodes instance instances server servers machine* vm vms";
 
 bool begins_with_digit(std::string_view word) { return word.find_first_of("0123456789") == 0; }
 
@@ -360,6 +361,14 @@ std::optional<QuotedCount> read_count(const std::string& text) {
   if (is_product) count.gpus_per_node = numbers.back();
   count.counts_nodes |= is_product;
   return count;
+}
+
+bool heading_counts_nodes(const std::string& heading) {
+  const QuoteWords words = quote_words(heading);
+  const auto end = std::ranges::find(words, "per");
+  const auto node = std::find_if(
+      words.begin(), end, [](const std::string& word) { return is_listed(word, kNodeWords); });
+  return node != end && (node + 1 == end || !is_listed(node[1], "size gpu*"));
 }
 
 std::optional<QuotedDate> read_quoted_date(const std::string& text, bool is_day_first,

@@ -110,6 +110,10 @@ struct QuotedCount {
 /// Parses a count such as "8x", "256 (32 nodes)", "8 GPUs x 4 nodes", "64+" or "up to 512 GPUs".
 std::optional<QuotedCount> read_count(const std::string& text);
 
+/// Returns whether the numbers under a heading count nodes. They do under "Max nodes", but not
+/// under "GPUs per node" or "Max instance size".
+bool heading_counts_nodes(const std::string& heading);
+
 using QuotedDate = std::chrono::sys_time<std::chrono::minutes>;
 
 /// Parses a date such as "2026-12-03T09:00Z", "3 Dec 2026", "25.12.2026" or "June 2026".

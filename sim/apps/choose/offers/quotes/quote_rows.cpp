@@ -106,7 +106,7 @@ QuotedTerm term_in_remark(const std::string& text) {
 
 /// Returns whether a remark may say that an offer cannot be had.
 bool doubts_stock(const std::string& remark) {
-  const std::vector<std::string> lists = word_table("no_stock").front();
+  static const std::vector<std::string> lists = word_table("no_stock").front();
   return std::ranges::any_of(split_at(remark, ",;."), [&](const std::string& clause) {
     const QuoteWords words = quote_words(clause);
     return has_word(words, lists[0]) ||
@@ -232,7 +232,9 @@ QuotedSize size_of_row(const QuoteRow& row, const QuotedGpu& gpu, bool is_per_in
           !topology_of_instance(gpu.label).empty())
         continue;
       const QuotedCount count = count_in(row, cell);
-      const bool counts_nodes = count.counts_nodes || cell.column->field == "nodes";
+      const bool counts_nodes = count.counts_nodes || cell.column->field == "nodes" ||
+                                (cell.column->field.ends_with("_gpus") && cell.column->index &&
+                                 heading_counts_nodes(cell.column->text));
       set(size.instance, count.gpus_per_node, cell);
       const std::int64_t node = size.instance > 0 ? size.instance : gpu.node_gpus;
       if (counts_nodes && size.instance == 0 && node > kMaxInstanceGpus)
