@@ -16,13 +16,6 @@ constexpr double kLeastSaving = 1.0 / 3;
 /// A step with fewer ops takes less time to simulate than to prepare.
 constexpr std::size_t kLeastOps = 100'000;
 
-std::size_t count_ops(const Job& job) {
-  std::size_t ops = 0;
-  for (const Program& program : job.programs)
-    for (const Call& call : program.calls) ops += program.blocks[call.block].ops.size();
-  return ops;
-}
-
 /// Returns whether all participants of each channel have equally many transfers on it.
 bool have_partners(const Job& job, const ShortenedJob& shortened, const FoldedChannels& folded) {
   const auto uses = [&](const ChannelClass::Participant& member) {
@@ -36,6 +29,13 @@ bool have_partners(const Job& job, const ShortenedJob& shortened, const FoldedCh
 }
 
 }  // namespace
+
+std::size_t count_ops(const Job& job) {
+  std::size_t ops = 0;
+  for (const Program& program : job.programs)
+    for (const Call& call : program.calls) ops += program.blocks[call.block].ops.size();
+  return ops;
+}
 
 std::optional<ShortenedJob> shorten(const Job& job, const std::vector<ProgramIndex>& programs,
                                     const FoldedChannels& folded) {

@@ -23,6 +23,9 @@ namespace stepcast {
 /// small because stages that still drift apart also change what they wait for.
 inline constexpr double kMaxExtrapolationError = 2e-5;
 
+/// Returns the number of ops in a whole step, summed over the programs.
+std::size_t count_ops(const Job& job);
+
 /// Where a program's calls omit rounds. The default omits none.
 struct RoundCut {
   std::uint32_t position = kNone;  ///< of the first call after the omitted rounds

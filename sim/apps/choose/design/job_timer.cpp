@@ -7,6 +7,7 @@
 #include "sim/apps/choose/offers/cluster_plans.h"
 #include "sim/apps/choose/search/plan_timer.h"
 #include "sim/apps/choose/search/training_changes.h"
+#include "sim/engine/steady_state.h"
 #include "sim/stepcast.h"
 #include "sim/topology/faults.h"
 #include "sim/topology/parts/sizing.h"
@@ -31,11 +32,9 @@ double work_of_preparing(std::int64_t num_gpus) {
 /// in `ranks`, because each transfer changes the bandwidth of all transfers that share its links.
 /// With ECMP, fewer transfers affect each other, so the quadratic term is smaller.
 double work_of_running(const Job& job, std::size_t ranks, const FabricSpec& fabric) {
-  std::size_t ops = 0;
-  for (const Program& program : job.programs)
-    for (const Call& call : program.calls) ops += program.blocks[call.block].ops.size();
   const auto count = static_cast<double>(ranks);
-  const double per_rank = static_cast<double>(ops) / static_cast<double>(job.programs.size());
+  const double per_rank =
+      static_cast<double>(count_ops(job)) / static_cast<double>(job.programs.size());
   return 1.1e-7 * per_rank * count * (1 + count / (fabric.hashed ? 500 : 100));
 }
 
