@@ -67,6 +67,12 @@ Bytes context_of(const StackProfile& stack, const Plan& plan, std::int64_t nvlin
          all_to_all_buffers(plan.head_ranks(), plan.tp, nvlink_gpus);
 }
 
+Bytes context_of(const Scenario& scenario, const Plan& plan, std::uint32_t device) {
+  const Node& node = scenario.topology.node;
+  return context_of(stack_on(scenario, device), plan,
+                    node.intra == IntraNode::kNvswitch ? node.gpus : 0);
+}
+
 /// Returns the host memory per rank on the job's node type that has the least.
 Bytes host_memory_of_rank(const Scenario& scenario) {
   std::optional<Bytes> least;
@@ -221,10 +227,7 @@ ReplayedMemory transient_memory(const Scenario& scenario, const Plan& plan, cons
 /// Returns the memory use of a rank of a described job, without an interval and a verdict.
 StageMemory described_stage(const Scenario& scenario, const Plan& plan, const Program& program,
                             Bytes capacity) {
-  const Node& node = scenario.topology.node;
-  const Bytes context =
-      program.library_buffers + context_of(stack_on(scenario, program.device), plan,
-                                           node.intra == IntraNode::kNvswitch ? node.gpus : 0);
+  const Bytes context = program.library_buffers + context_of(scenario, plan, program.device);
   StageMemory stage;
   stage.name = program.name;
   stage.peak = walk_memory(program);
@@ -370,11 +373,17 @@ std::vector<StageMemory> assess_memory(const Scenario& scenario, const Job& job)
   return assess_memory(scenario, job, step_facts(scenario)->regime);
 }
 
-std::vector<StageMemory> assess_memory(const Scenario& scenario, const Job& job,
+std::vector<StageMemory> assess_stages(const Scenario& scenario, const Job& job,
                                        const Regime& regime) {
   std::vector<StageMemory> stages;
   for (std::size_t i = 0; i < job.programs.size(); ++i)
     stages.push_back(assess_stage(scenario, scenario.plan, job, i, regime));
+  return stages;
+}
+
+std::vector<StageMemory> assess_memory(const Scenario& scenario, const Job& job,
+                                       const Regime& regime) {
+  std::vector<StageMemory> stages = assess_stages(scenario, job, regime);
   // No figure has what a run needs outside its steps, or on the host for its data.
   if (const Published& run = scenario.published;
       run.is_own && run.out_of_memory && !ran_out_in_step(run))
@@ -391,6 +400,16 @@ std::vector<StageMemory> assess_memory(const Scenario& scenario, const Job& job,
       fits_with_savings(scenario, stages))
     for (StageMemory& stage : stages) stage.fit = std::min(stage.fit, Fit::kMayFit);
   return stages;
+}
+
+Bytes estimate_reserved(const Scenario& scenario, const Plan& plan, std::uint32_t device,
+                        Bytes fixed, Bytes moving) {
+  const StackProfile& stack = stack_on(scenario, device);
+  double factor = scenario.traits.expandable_segments ? 1 : stack.fragmentation;
+  if (routes_varying_sizes(scenario, plan))
+    factor = stack.fragmentation * stack.expert_fragmentation;
+  return fixed + Bytes(std::llround(factor * static_cast<double>(moving.value()))) +
+         blas_workspaces(scenario, plan, device) + context_of(scenario, plan, device);
 }
 
 double memory_factor(const Scenario& scenario, const Plan& plan) {

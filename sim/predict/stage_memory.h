@@ -122,6 +122,16 @@ std::vector<StageMemory> assess_memory(const Scenario& scenario, const Job& job)
 std::vector<StageMemory> assess_memory(const Scenario& scenario, const Job& job,
                                        const Regime& regime);
 
+/// Like assess_memory(), for a caller that needs only sizes. No verdict is "may fit", which can
+/// take a second lowering to find.
+std::vector<StageMemory> assess_stages(const Scenario& scenario, const Job& job,
+                                       const Regime& regime);
+
+/// Estimates StageMemory::reserved, before any correction, without a program. The compute stream's
+/// transient buffers peak at `moving`, and all other buffers take `fixed`.
+Bytes estimate_reserved(const Scenario& scenario, const Plan& plan, std::uint32_t device,
+                        Bytes fixed, Bytes moving);
+
 /// Returns the factor by which the user's measured runs correct the memory of `plan`.
 double memory_factor(const Scenario& scenario, const Plan& plan);
 

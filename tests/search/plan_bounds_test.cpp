@@ -102,6 +102,68 @@ TEST(PlanBounds, CountTheReductionOfEveryLayerWithShardedGradients) {
   EXPECT_LE(bound.step_time, step);
 }
 
+struct Estimated {
+  PlanBound bound;
+  Report report;
+
+  double time_ratio() const { return (bound.step_time + bound.likely_delay) / report.step_time; }
+};
+
+Estimated estimated(const std::string& model, const std::string& topology, const std::string& plan,
+                    int batch) {
+  const Scenario scenario = parse_scenario(
+      R"({"stack": "megatron-core", "model": ")" + model + R"(", "topology": ")" + topology +
+          R"(", "plan": {)" + plan + R"(}, "training": {"seq_len": 4096, "global_batch_size": )" +
+          std::to_string(batch) + "}}",
+      Library{STEPCAST_SOURCE_DIR});
+  PlanBounds bounds(scenario);
+  return {bounds.sharpened(scenario.plan, bounds.of(scenario.plan)), predict(scenario).report};
+}
+
+// Each microbatch gathers a layer twice and reduces it once. With fp32 gradients, a bound without
+// the gathers is half of the step.
+TEST(PlanBounds, CountBothAllGathersOfEveryLayerWithShardedWeights) {
+  const Estimated plan = estimated("llama3-70b", "dgx-b300", R"("dp": 512, "zero_stage": 3, "tp": 2,
+                "sequence_parallel": true, "micro_batch_size": 1)",
+                                   1024);
+  EXPECT_EQ(plan.bound.line, BoundLine::kData);
+  EXPECT_GT(plan.bound.step_time, plan.report.step_time * 0.8);
+  EXPECT_LE(plan.bound.step_time, plan.report.step_time);
+}
+
+// Gemma's head has over three times the weights of a layer, and is prefetched during the last one.
+TEST(PlanBounds, DoNotChargeEveryLayerForTheAllGatherOfTheHead) {
+  const Estimated plan =
+      estimated("gemma3-27b", "dgx-b300", R"("dp": 2048, "zero_stage": 3)", 2048);
+  EXPECT_EQ(plan.bound.line, BoundLine::kData);
+  EXPECT_LE(plan.bound.step_time, plan.report.step_time);
+}
+
+// In both plans, one microbatch's backward pass is far too short to hide the gradients.
+TEST(PlanBounds, EstimateTheGradientsThatNoPassHides) {
+  for (const char* const replicas :
+       {R"("zero_stage": 1, "overlap_grad_reduce": true, "overlap_param_gather": true)",
+        R"("zero_stage": 3, "shard_group": 4)"}) {
+    const Estimated plan = estimated(
+        "llama3-70b", "dgx-b300",
+        std::string(R"("tp": 2, "sequence_parallel": true, "dp": 2048, )") + replicas, 2048);
+    EXPECT_LT(plan.bound.step_time, plan.report.step_time * 0.7) << replicas;
+    EXPECT_NEAR(plan.time_ratio(), 1, 0.15) << replicas;
+  }
+}
+
+TEST(PlanBounds, EstimateTheCacheAndTheBuffersThatExpertsAndShardsNeed) {
+  for (const char* const sharding :
+       {R"("zero_stage": 1, "ep": 8, "micro_batch_size": 2)",
+        R"("zero_stage": 3, "ep": 2, "micro_batch_size": 2, "dispatcher": "all_gather")"}) {
+    const Estimated plan =
+        estimated("qwen3-30b-a3b", "dgx-h200", std::string(R"("dp": 64, )") + sharding, 512);
+    const double occupied = plan.report.memory.front().occupied_share();
+    EXPECT_LT(plan.bound.memory_share, occupied - 0.08) << sharding;
+    EXPECT_NEAR(plan.bound.likely_memory_share(), occupied, 0.03) << sharding;
+  }
+}
+
 void expect_bounds_of(const std::string& plan, const std::string& training,
                       const std::string& topology = "dgx-h100") {
   const Scenario scenario =

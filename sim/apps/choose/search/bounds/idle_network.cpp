@@ -120,7 +120,8 @@ const std::vector<IdleNetwork::Group*>& IdleNetwork::groups_on(Channel channel, 
   const std::vector<GroupRow>& rows = grid_->rows;
   for (std::size_t row = 0; row < rows.size(); ++row) {
     if (channel_of_group(row) != channel) continue;
-    const std::int64_t stages = channel == Channel::kData ? 1 : plan_.pp;
+    const std::int64_t stages =
+        joins_replicas(channel) && !leads_to_experts(rows[row].name) ? 1 : plan_.pp;
     // Finding a group's members visits all ranks of a stage. A group within one stage has the same
     // coordinates on every stage, so its members are found once and then shifted.
     const bool spans_stages = std::ranges::count(rows[row].differs_in, Axis::kPipeline) > 0;

@@ -1,9 +1,10 @@
 #include "sim/apps/choose/search/bounds/memory_bounds.h"
 
 #include <algorithm>
+#include <cmath>
+#include <flat_set>
 #include <limits>
 #include <numeric>
-#include <set>
 
 #include "sim/model/optimizers.h"
 #include "sim/model/parts.h"
@@ -72,6 +73,13 @@ double ResidentFloor::bytes(const Plan& plan, std::span<const double> layers) co
   double sum = 0;
   for (std::size_t kind = 0; kind < std::min(kinds_.size(), layers.size()); ++kind)
     sum += layers[kind] * (kinds_[kind].dense * dense + kinds_[kind].experts * experts);
+  return sum;
+}
+
+double ResidentFloor::parameters(std::span<const double> layers) const {
+  double sum = 0;
+  for (std::size_t kind = 0; kind < std::min(kinds_.size(), layers.size()); ++kind)
+    sum += layers[kind] * (kinds_[kind].dense + kinds_[kind].experts);
   return sum;
 }
 
@@ -148,25 +156,30 @@ double MemoryBounds::floor_of_stage(const Plan& plan, const ModelCut& cut,
   return bytes;
 }
 
-double MemoryBounds::of(const Plan& plan, const ModelPasses& passes, const ModelCut& cut,
-                        bool has_update) {
+MemoryBound MemoryBounds::of(const Plan& plan, const ModelPasses& passes, const ModelCut& cut,
+                             bool has_update) {
   const std::int64_t count = microbatches(plan, scenario_.training);
-  double fullest = 0;
+  double fullest = 0, likely = 0;
   const std::size_t head = passes.kinds.size() - 1;
   const auto final_stage = static_cast<std::uint32_t>(plan.pp - 1);
-  // Besides the first and last stages, check the one that holds the virtual stage with the most
-  // layers (the first, if several tie). With uneven stages, the memory peak is often there.
+  // Besides the first and last stages, check the first with the longest virtual stage, and the
+  // first with the most parameters. With uneven stages or layers, the memory peak is often there.
   const std::uint32_t longer =
       std::ranges::max_element(cut.parts, {}, [](const ModelCut::Part& part) {
         return std::accumulate(part.layers.begin(), part.layers.end(), 0.0);
       })->stage;
-  for (const std::uint32_t stage : std::set<std::uint32_t>{0, longer, final_stage}) {
+  std::vector<double> parameters(final_stage + 1);
+  for (const ModelCut::Part& part : cut.parts)
+    parameters[part.stage] += floor_.parameters(part.layers);
+  const auto larger =
+      static_cast<std::uint32_t>(std::ranges::max_element(parameters) - parameters.begin());
+  for (const std::uint32_t stage : std::flat_set<std::uint32_t>{0, longer, larger, final_stage}) {
     // Treat the final stage as `last` only if it holds the LM head, because the memory that
     // UpdateTable lists for a last stage includes the head. A V-shaped schedule puts the head on
     // the first stage instead.
     const bool last = stage > 0 && stage == final_stage && cut.parts.back().stage == stage;
     const InFlight& most = in_flight(plan, stage, count);
-    double layers = 0, moving = 0;
+    double layers = 0, moving = 0, in_layers = 0;
     for (const ModelCut::Part& part : cut.parts) {
       if (part.stage != stage) continue;
       double kept = 0;
@@ -174,6 +187,7 @@ double MemoryBounds::of(const Plan& plan, const ModelPasses& passes, const Model
         kept += part.layers[kind] * static_cast<double>(passes.kinds[kind].kept);
         layers += part.layers[kind];
       }
+      in_layers += most.of_chunk[part.chunk] * kept;
       // Count the embedding's output only if this virtual stage also has the head. Otherwise the
       // sum above is already one tensor too large: it includes the last layer's output, which is
       // sent to the next stage.
@@ -191,10 +205,22 @@ double MemoryBounds::of(const Plan& plan, const ModelPasses& passes, const Model
               std::ranges::min_element(updates_.of(plan, last, static_cast<std::int64_t>(layers)),
                                        {}, &StageUpdate::resident)
                   ->resident));
-    fullest =
-        std::max(fullest, share_of(plan, resident, plan.replicas.offload_activations ? 0 : moving));
+    if (plan.replicas.offload_activations) moving = in_layers = 0;
+    fullest = std::max(fullest, share_of(plan, resident, moving));
+    if (plan.pp == 1) moving = std::max(moving, in_layers + static_cast<double>(passes.working));
+    likely = std::max(likely,
+                      likely_share_of(plan, resident + static_cast<double>(passes.beside), moving));
   }
-  return fullest;
+  return {fullest, std::max(likely - fullest, 0.0)};
+}
+
+double MemoryBounds::likely_share_of(const Plan& plan, double fixed, double moving) const {
+  double least = std::numeric_limits<double>::infinity();
+  for (std::uint32_t device = 0; device <= scenario_.further_devices.size(); ++device)
+    least = std::min(least, estimate_reserved(scenario_, plan, device, Bytes(std::llround(fixed)),
+                                              Bytes(std::llround(moving))) /
+                                memory_of_rank(scenario_, device));
+  return least * memory_factor(scenario_, plan);
 }
 
 /// Returns a lower bound on the fraction of GPU memory that `resident` and transient (`moving`)

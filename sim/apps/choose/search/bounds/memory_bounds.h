@@ -44,6 +44,7 @@ class ResidentFloor {
   /// for the transformer layers of its pipeline stage. `layers` gives the stage's number of layers
   /// of each configuration, indexed like the `kinds` of parts_of().
   double bytes(const Plan& plan, std::span<const double> layers) const;
+  double parameters(std::span<const double> layers) const;
 
  private:
   struct Parameters {
@@ -52,6 +53,21 @@ class ResidentFloor {
 
   std::vector<Parameters> kinds_;
   double weight_ = 0, gradient_ = 0, optimizer_ = 0;  // bytes per parameter
+};
+
+struct MemoryBound {
+  double memory_share = 0;  ///< lower bound on peak memory, as a fraction of GPU capacity
+  /// The amount by which StageMemory::occupied_share() is expected to exceed `memory_share`: the
+  /// allocator's cache, the buffers of libraries, and layers that are not recomputed.
+  double likely_growth = 0;
+
+  double likely_memory_share() const { return memory_share + likely_growth; }
+  /// Takes the larger bound and the larger estimate.
+  void raise_memory(const MemoryBound& other) {
+    const double likely = std::max(likely_memory_share(), other.likely_memory_share());
+    memory_share = std::max(memory_share, other.memory_share);
+    likely_growth = likely - memory_share;
+  }
 };
 
 class MemoryBounds {
@@ -65,7 +81,7 @@ class MemoryBounds {
   /// Returns a lower bound that includes activations. It is the maximum over three pipeline stages:
   /// the first, the last, and the stage that holds the virtual stage with the most layers. If
   /// `has_update` is true, the bound also includes all buffers that persist across steps.
-  double of(const Plan& plan, const ModelPasses& passes, const ModelCut& cut, bool has_update);
+  MemoryBound of(const Plan& plan, const ModelPasses& passes, const ModelCut& cut, bool has_update);
   /// Returns a lower bound for a model composed of several components. The bound is the mean memory
   /// per pipeline stage with one microbatch in flight, since at least one stage needs that much.
   double of_composed_model(const Plan& plan, const WholeModel& whole) const;
@@ -81,6 +97,7 @@ class MemoryBounds {
   const InFlight& in_flight(const Plan& plan, std::uint32_t stage, std::int64_t microbatches);
   double floor_of_stage(const Plan& plan, const ModelCut& cut, std::uint32_t stage) const;
   double share_of(const Plan& plan, double resident, double moving) const;
+  double likely_share_of(const Plan& plan, double fixed, double moving) const;
 
   const Scenario& scenario_;
   UpdateTable& updates_;

@@ -10,6 +10,7 @@
 #include "sim/apps/choose/search/training_changes.h"
 #include "sim/base/fields/field_table.h"
 #include "sim/lowering/lower.h"
+#include "sim/memory/memory.h"
 #include "sim/model/parts.h"
 #include "sim/model/tasks.h"
 #include "sim/plan/expert_grid.h"
@@ -133,6 +134,8 @@ class Reader {
       for (std::size_t op = starts[i]; op < starts[i + 1]; ++op)
         if (!precedes_embedding || !is_tensor_collective_outside_layers(block.ops[op]))
           parts[i]->ops[static_cast<std::size_t>(pass)].push_back(numbers_[id][op]);
+      if (parts[i] == &layer && shares_weights_ && !is_forward)
+        add_reductions(block, starts[i], starts[i + 1]);
       if (is_forward) parts[i]->kept = kept_by(block, starts[i], starts[i + 1]);
       if (pass == Pass::kBackward && !shares_weights_)
         parts[i]->extra = memory_of(block, starts[i], starts[i + 1]).height;
@@ -143,7 +146,33 @@ class Reader {
       layer.kept = std::min(layer.kept, kept_by(block, starts[2], starts[3]));
   }
 
+  /// Appends to `found` the collectives of `kind` that every layer has in the block `id`. They are
+  /// recognized by having the elements of one of the layer's reductions, or of one of its `shards`,
+  /// so call this after read().
+  void read_like_reductions(BlockId id, CollectiveKind kind, std::span<const std::int64_t> shards,
+                            std::vector<ChannelTransfer>& found) const {
+    const auto elements = [](const Collective& of) { return of.size.value() / size_of(of.dtype); };
+    for (const Collective* const reduction : reductions_) {
+      std::int64_t count = 0;
+      for (const Op& op : program_.blocks[id].ops)
+        if (const auto* const other = std::get_if<Collective>(&op.what);
+            other && other->kind == kind && other->channel != Channel::kTensor &&
+            elements(*other) > 0 && elements(*reduction) % elements(*other) == 0 &&
+            std::ranges::contains(shards, elements(*reduction) / elements(*other)) &&
+            ++count == kLayers)
+          found.push_back({other->channel, transfer_of(*other)});
+    }
+  }
+
  private:
+  void add_reductions(const Block& block, std::size_t begin, std::size_t end) {
+    for (const Op& op : std::span(block.ops).subspan(begin, end - begin))
+      if (const auto* const collective = std::get_if<Collective>(&op.what);
+          collective && op.stream == Stream::kData &&
+          collective->kind == CollectiveKind::kReduceScatter)
+        reductions_.push_back(collective);
+  }
+
   struct Memory {
     /// Net bytes allocated by a range of ops: `left` at its end, and `height` at its peak.
     std::int64_t left = 0, height = 0;
@@ -169,8 +198,9 @@ class Reader {
     for (std::size_t op = begin; op < end; ++op) {
       const What& what = block.ops[op].what;
       if (const auto* const taken = std::get_if<Alloc>(&what))
-        memory.left += size_of(taken->buffer);
-      if (const auto* const freed = std::get_if<Free>(&what)) memory.left -= size_of(freed->buffer);
+        memory.left += bytes_of(taken->buffer);
+      if (const auto* const freed = std::get_if<Free>(&what))
+        memory.left -= bytes_of(freed->buffer);
       // Sample the peak only at kernels: allocations after the last one belong to the next module.
       if (std::holds_alternative<Compute>(what))
         memory.height = std::max(memory.height, memory.left);
@@ -181,7 +211,7 @@ class Reader {
   /// Returns the size of a temporary buffer, or 0 for a buffer that is allocated for the whole
   /// step. With ZeRO-2 or ZeRO-3, only activations and logits count, because a temporary weight
   /// buffer may have been prefetched for another module.
-  std::int64_t size_of(BufferId id) const {
+  std::int64_t bytes_of(BufferId id) const {
     const Buffer& buffer = program_.buffers[id];
     const bool counts = !shares_weights_ || buffer.category == BufferCategory::kActivations ||
                         buffer.category == BufferCategory::kLoss;
@@ -193,6 +223,7 @@ class Reader {
   std::vector<std::vector<std::uint32_t>> numbers_;
   bool shares_weights_, reduces_by_layer_, has_adapters_;
   std::vector<ChannelTransfer>& transfers_;
+  std::vector<const Collective*> reductions_;  // of one layer's sharded gradients
 };
 
 /// Returns the data-parallel size for the two-layer program: the fewest replicas with which a layer
@@ -423,6 +454,21 @@ SmallPasses PassTable::small_passes(const Plan& small, const Plan& plan) {
     for (std::size_t pass = 0; pass < kNumPasses; ++pass)
       if (blocks[pass] != kNone)
         reader.read(static_cast<Pass>(pass), blocks[pass], embedding, layer, head);
+    for (const BlockId block : blocks)
+      if (block != kNone)
+        reader.read_like_reductions(block, CollectiveKind::kAllGather, std::array{std::int64_t{1}},
+                                    layer.gathers);
+    reader.read_like_reductions(
+        program.calls[program.calls.size() - 2].block, CollectiveKind::kAllReduce,
+        std::array{small.sharers(), ExpertGrid(small).sharers}, layer.all_reduces);
+    Bytes beside = program.library_buffers;
+    if (plan.zero_stage > 1) {
+      entry.working = std::max(
+          entry.working, peak_of_pool(program, Pool::kCompute).value() - kLayers * layer.kept);
+      for (int pool = 1; pool < kNumPools; ++pool)
+        beside += peak_of_pool(program, static_cast<Pool>(pool));
+    }
+    entry.beside = std::max(entry.beside, beside.value());
     if (entry.kinds.empty()) entry.kinds.push_back({});
     entry.kinds.push_back(std::move(layer));
   }

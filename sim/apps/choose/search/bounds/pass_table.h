@@ -39,7 +39,11 @@ struct PartPasses {
   std::array<double, kNumPasses> issue{}, issue_behind{};
   /// The ops of each pass, as positions in SmallPasses::distinct.
   std::array<std::vector<std::uint32_t>, kNumPasses> ops;
-  std::int64_t kept = 0;  ///< bytes saved for the backward pass
+  /// A layer's all-gathers of weights in all passes. They are prefetched, so those in `passes`
+  /// belong to other modules.
+  std::vector<ChannelTransfer> gathers;
+  std::vector<ChannelTransfer> all_reduces;  ///< a layer's, between HSDP's groups, once in a step
+  std::int64_t kept = 0;                     ///< bytes saved for the backward pass
   /// Peak bytes, in addition to the saved activations, of a backward pass that begins with this
   /// module.
   std::int64_t extra = 0;
@@ -50,6 +54,11 @@ struct ModelPasses {
   /// configuration, then the head.
   std::vector<PartPasses> kinds;
   std::vector<ChannelTransfer> transfers;
+  /// With ZeRO-2 or ZeRO-3: the peak bytes of the compute stream's transient buffers on a single
+  /// stage, without the activations that the layers have saved.
+  std::int64_t working = 0;
+  /// The bytes that other streams and libraries hold, such as FSDP's gathered weights.
+  std::int64_t beside = 0;
 };
 
 /// The ops and memory sizes of a two-layer copy of the model under one parallelism plan. They

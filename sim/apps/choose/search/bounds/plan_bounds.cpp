@@ -57,6 +57,16 @@ std::optional<PassTable> shorter_pass_table(const Scenario& scenario,
                                        shared ? &shared->of(scenario, true) : nullptr);
 }
 
+/// Returns the fraction of the layers that are among the first `layers` of their virtual stage.
+double recomputed_share(const ModelCut& cut, double layers) {
+  double recomputed = 0, all = 0;
+  for (const Chunk& chunk : cut.chunks) {
+    recomputed += std::min(layers, static_cast<double>(chunk.num_layers));
+    all += static_cast<double>(chunk.num_layers);
+  }
+  return recomputed / std::max(all, 1.0);
+}
+
 }  // namespace
 
 PlanBounds::PlanBounds(const Scenario& scenario, SharedPasses* shared)
@@ -97,11 +107,13 @@ PlanBound PlanBounds::bound_of(const Plan& plan, bool has_update) {
                ? of_partly_recomputed(plan, has_update)
                : of_composed_model(plan, has_update);
   const ModelCut& cut = cuts_.of(plan);
-  const PlanBound weights{{}, memory_.of_weights(plan, cut)};
+  const PlanBound weights{{}, {memory_.of_weights(plan, cut)}};
   if (!weights.may_fit()) return weights;
   if (differs_by_layer(plan.recompute)) return of_partly_recomputed(plan, has_update);
-  return {times_.of(plan, cut, has_update),
-          std::max(weights.memory_share, memory_.of(plan, passes_.of(plan), cut, has_update))};
+  PlanBound bound{times_.of(plan, cut, has_update),
+                  memory_.of(plan, passes_.of(plan), cut, has_update)};
+  bound.raise_memory({weights.memory_share});
+  return bound;
 }
 
 /// Returns the bounds for a plan that recomputes only some layers. The time bound assumes no
@@ -117,29 +129,33 @@ PlanBound PlanBounds::of_partly_recomputed(Plan plan, bool has_update) {
   plan.recompute = Recompute::kNone;
   PlanBound bound = bound_of(plan, has_update);
   double share = 1;  // the fraction of the layers that are recomputed
-  if (mode == Recompute::kBlock) share = std::min(layers / cuts_.of(plan).longest, 1.0);
+  if (mode == Recompute::kBlock) share = recomputed_share(cuts_.of(plan), layers);
   if (mode == Recompute::kEvery) share = 1 / layers;
   bound.likely_delay += std::max(full.step_time - bound.step_time, Seconds(0)) * share;
-  bound.likely_growth = std::max(bound.memory_share - full.memory_share, 0.0) * (1 - share);
+  const double likely = std::lerp(bound.likely_memory_share(), full.likely_memory_share(), share);
   // Bound the memory by the smaller of the bounds for full and for no recomputation. Full
   // recomputation is not always smaller: on a stage with one layer, it needs more memory.
   bound.memory_share = std::min(bound.memory_share, full.memory_share);
   // Uniform recomputation in groups of N layers saves one input per group instead of one per layer,
   // so divide the bound by N.
   if (mode == Recompute::kUniform) bound.memory_share /= layers;
+  bound.likely_growth = std::max(likely - bound.memory_share, 0.0);
   return bound;
 }
 
 std::optional<Plan> PlanBounds::with_layers_recomputed(Plan plan, double memory_share) {
   plan.recompute_detail = {};
   plan.recompute = Recompute::kFull;
-  const double least = of(plan).memory_share;
+  const double least = of(plan).likely_memory_share();
   if (least >= memory_share) return std::nullopt;
   plan.recompute = Recompute::kNone;
-  const double most = of(plan).memory_share, longest = cuts_.of(plan).longest;
+  const ModelCut& cut = cuts_.of(plan);
+  const double most = of(plan).likely_memory_share(), longest = cut.longest;
   if (most <= memory_share) return std::nullopt;
   // Assume that memory falls linearly with the recomputed layers, from `most` to `least`.
-  const double layers = std::ceil(longest * (most - memory_share) / (most - least));
+  double layers = 1;
+  while (layers < longest && std::lerp(most, least, recomputed_share(cut, layers)) > memory_share)
+    ++layers;
   if (layers >= longest) return std::nullopt;
   plan.recompute = Recompute::kBlock;
   plan.recompute_detail.layers = static_cast<std::int64_t>(layers);
@@ -156,10 +172,10 @@ PlanBound PlanBounds::of_composed_model(const Plan& plan, bool has_update) {
   const WholeModel& whole = passes_.whole_model(uniform);
   const WholeModel& timed = shorter_passes_ ? shorter_passes_->whole_model(uniform) : whole;
   PlanBound bound{times_.of_composed_model(plan, cuts_.of(plan), timed),
-                  memory_.of_composed_model(plan, whole)};
+                  {memory_.of_composed_model(plan, whole)}};
   if (!uses_text_bounds(plan)) return bound;
   const PlanBound text = text_->bound_of(plan, has_update);
-  bound.memory_share = std::max(bound.memory_share, text.memory_share);
+  bound.raise_memory(text);
   bound.likely_delay = std::max(text.step_time - text.compute, Seconds(0)) + text.likely_delay;
   return bound;
 }

@@ -16,13 +16,7 @@
 
 namespace stepcast {
 
-struct PlanBound : TimeBound {
-  double memory_share = 0;  ///< lower bound on peak memory, as a fraction of GPU capacity
-  /// The amount by which the simulated memory is expected to exceed `memory_share`. It is nonzero
-  /// only if some but not all layers are recomputed.
-  double likely_growth = 0;
-
-  double likely_memory_share() const { return memory_share + likely_growth; }
+struct PlanBound : TimeBound, MemoryBound {
   bool may_fit() const { return memory_share <= kDoesNotFitFrom; }
 };
 

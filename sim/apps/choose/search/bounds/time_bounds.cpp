@@ -1,6 +1,8 @@
 #include "sim/apps/choose/search/bounds/time_bounds.h"
 
 #include <algorithm>
+#include <cmath>
+#include <initializer_list>
 #include <limits>
 
 #include "sim/apps/choose/search/bounds/stage_speeds.h"
@@ -20,7 +22,18 @@ constexpr std::int64_t kPassesPerOp = 8;
 /// The fractions of overlapped data-parallel and token-dispatch communication that are assumed not
 /// to be hidden by compute, for the estimate TimeBound::likely_delay. These tuning constants only
 /// affect the order in which plans are examined, not any bound or prediction.
-constexpr double kExposedData = 0.1, kExposedDispatch = 0.5;
+constexpr double kExposedData = 0.15, kExposedDispatch = 0.5;
+
+/// Estimates the time of resources that wait for each other, and alone would need `times`. It is
+/// the longest if that dominates, and 9 % more if two are equal: their 8-norm.
+double contended(std::initializer_list<double> times) {
+  double sum = 0;
+  for (double power : times) {
+    for (int i = 0; i < 3; ++i) power *= power;
+    sum += power;
+  }
+  return std::sqrt(std::sqrt(std::sqrt(sum)));
+}
 
 double least_per_microbatch(const std::vector<CostModel>& models) {
   double least = std::numeric_limits<double>::infinity();
@@ -101,8 +114,13 @@ const TimeBounds::OfPasses& TimeBounds::times_of(const ModelPasses& passes) {
   std::vector<double> awaited = transfers;
   for (std::size_t i = 0; i < awaited.size(); ++i)
     if (network_.joins_replicas(passes.transfers[i].channel)) awaited[i] = 0;
+  std::vector<double> reductions = transfers;
+  for (std::size_t i = 0; i < reductions.size(); ++i)
+    if (passes.transfers[i].what.kind == CollectiveKind::kAllGather) reductions[i] = 0;
   for (const PartPasses& kind : passes.kinds) {
     Times& times = result.kinds.emplace_back();
+    for (const ChannelTransfer& gather : kind.gathers) times.data += network_.seconds(gather);
+    for (const ChannelTransfer& sum : kind.all_reduces) times.once += network_.seconds(sum);
     for (std::size_t pass = 0; pass < kNumPasses; ++pass) {
       times.followed[pass] = kind.passes[pass].followed.compute_time(awaited);
       times.last[pass] = kind.passes[pass].last.compute_time(awaited);
@@ -110,7 +128,7 @@ const TimeBounds::OfPasses& TimeBounds::times_of(const ModelPasses& passes) {
       // two times to keep a lower bound.
       times.busy += std::min(kind.passes[pass].followed.busy(Stream::kCompute, awaited),
                              kind.passes[pass].last.busy(Stream::kCompute, awaited));
-      times.data += kind.passes[pass].followed.busy(Stream::kData, transfers);
+      times.data += kind.passes[pass].followed.busy(Stream::kData, reductions);
     }
     // Find the token-dispatch time on the streams numbered after kRecvNext, which belong to expert-
     // and context-parallel groups.
@@ -142,6 +160,35 @@ TimeBounds::UpdateTime TimeBounds::time_of_update(const Plan& plan, bool last_st
     least.issue = std::min(least.issue, stage.issue);
   }
   return at->second = least;
+}
+
+/// Times the buckets of the first stage, which has `layers` layers. Their bytes are those of the
+/// optimizer step without overlap. A bucket holds whole layers.
+TimeBounds::BucketTimes TimeBounds::times_of_buckets(const Plan& plan, const ModelCut& cut,
+                                                     double layers) {
+  Plan serial = plan;
+  serial.overlap_grad_reduce = serial.replicas.overlap_param_gather = false;
+  const std::vector<StageUpdate>& kinds =
+      updates_.of(serial, false, static_cast<std::int64_t>(layers));
+  BucketTimes times;
+  for (std::size_t kind = 0; kind < kinds.size(); ++kind) {
+    double share = 0;
+    for (const ModelCut::Part& part : cut.parts)
+      if (part.stage == 0) share += part.layers[kind + 1] / layers;
+    for (ChannelTransfer transfer : kinds[kind].transfers) {
+      if (share == 0 || !network_.joins_replicas(transfer.channel)) continue;
+      const bool gathers = transfer.what.kind == CollectiveKind::kAllGather;
+      // An all-gather has the buckets of the fp32 gradients, with half of their bytes.
+      const double filled = std::ceil(transfer.what.size / plan.bucket_size * (gathers ? 2 : 1));
+      const bool is_whole = plan.replicas.grad_buckets != GradBuckets::kEveryChunk && plan.pp > 1;
+      const auto buckets = static_cast<std::int64_t>(
+          std::clamp(filled, 1.0, is_whole ? static_cast<double>(plan.virtual_stages) : layers));
+      transfer.what.size = transfer.what.size / buckets;
+      (gathers ? times.gather : times.reduce) +=
+          share * static_cast<double>(buckets) * network_.seconds(transfer);
+    }
+  }
+  return times;
 }
 
 /// Sums the pass times of a virtual stage's modules. A module's time depends on its position in the
@@ -177,7 +224,7 @@ TimeBound TimeBounds::of(const Plan& plan, const ModelCut& cut, bool has_update)
   struct Stage {
     double forward = 0, backward = 0, weights = 0, data = 0, dispatch = 0, issue = 0, layers = 0;
   };
-  double busy = 0, dispatch = 0;
+  double busy = 0, dispatch = 0, once = 0;
   std::vector<Stage> work(stages);
   // Prefix sums of the forward and backward times (F and B in time_bounds.h). Element n covers the
   // virtual stages from the embedding up to, but excluding, virtual stage n.
@@ -191,6 +238,7 @@ TimeBound TimeBounds::of(const Plan& plan, const ModelCut& cut, bool has_update)
       stage.dispatch += layers * times.kinds[kind].dispatch;
       dispatch += layers * times.kinds[kind].all_dispatch;
       busy += layers * times.kinds[kind].busy;
+      if (part.stage == 0) once += layers * times.kinds[kind].once;
       for (std::size_t pass = 0; pass < kNumPasses; ++pass)
         stage.issue +=
             layers * (passes.kinds[kind].issue[pass] + passes.kinds[kind].issue_behind[pass]);
@@ -236,12 +284,23 @@ TimeBound TimeBounds::of(const Plan& plan, const ModelCut& cut, bool has_update)
   bound.compute = Seconds(count * busy / static_cast<double>(stages));
   // The rest of this function estimates by how much the step time will exceed the lower bound. That
   // estimate, likely_delay, is not itself a bound.
-  const auto exposed = [&](double share, double seconds) {
-    return Seconds(share * std::min(seconds, pipeline));
-  };
-  bound.likely_delay = exposed(kExposedData, count * work.front().data);
-  if (plan.experts.overlap)
-    bound.likely_delay += exposed(kExposedDispatch, count * dispatch / static_cast<double>(stages));
+  const Stage& front = work.front();
+  BucketTimes buckets{.reduce = once};
+  if (has_update && plan.zero_stage < 2 && plan.overlap_grad_reduce && front.layers > 0)
+    buckets = times_of_buckets(plan, cut, front.layers);
+  if (!plan.replicas.overlap_param_gather) buckets.gather = 0;
+  // Buckets overlap with the last backward pass and the first forward pass. With virtual stages,
+  // those are spread over a round of microbatches.
+  const double round = plan.virtual_stages > 1 ? static_cast<double>(plan.pp) : 1;
+  const double hidden = std::min(buckets.reduce, round * (front.backward + front.weights)) +
+                        std::min(buckets.gather, round * front.forward);
+  const double sharded = count * front.data;
+  const double dispatched =
+      plan.experts.overlap ? count * dispatch / static_cast<double>(stages) : 0;
+  const double on_gpu = pipeline + buckets.reduce + buckets.gather - hidden +
+                        kExposedData * (hidden + sharded) + kExposedDispatch * dispatched;
+  const double likely = contended({on_gpu, sharded, dispatched, host});
+  bound.likely_delay = std::max(Seconds(likely) - bound.step_time, Seconds(0));
   // With mixed GPU types, the bound assumes that every stage runs on the fastest GPU. Add the
   // estimated slowdown of the slowest stage to likely_delay.
   const std::vector<double> speeds = stage_speeds(scenario_.topology, plan).likely;

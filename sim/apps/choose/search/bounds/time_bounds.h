@@ -58,8 +58,8 @@ struct TimeBound {
   BoundLine line{};
   Seconds compute{};  ///< lower bound on the mean kernel time per rank
   /// The amount by which the simulated step time is expected to exceed `step_time`. It covers
-  /// partial recomputation, communication that the bound assumes to be fully overlapped, and stages
-  /// on slower GPUs.
+  /// partial recomputation, communication that the bound assumes to be fully overlapped, resources
+  /// that wait for each other, and stages on slower GPUs.
   Seconds likely_delay{};
 };
 
@@ -94,6 +94,7 @@ class TimeBounds {
     /// Seconds per microbatch: `data` in data-parallel collectives, and `busy` on the compute
     /// stream.
     double data = 0, busy = 0;
+    double once = 0;      ///< seconds per step of the all-reduces between HSDP's groups
     double dispatch = 0;  ///< seconds per microbatch of the busiest stream that dispatches tokens
     double all_dispatch = 0;  ///< seconds per microbatch, summed over all token-dispatch streams
   };
@@ -110,7 +111,13 @@ class TimeBounds {
     double kernels = 0, issue = 0;
   };
 
+  /// The seconds of a stage's gradient reductions and weight all-gathers below ZeRO-2.
+  struct BucketTimes {
+    double reduce = 0, gather = 0;
+  };
+
   void enter_grid(const Plan& plan);
+  BucketTimes times_of_buckets(const Plan& plan, const ModelCut& cut, double layers);
   const OfPasses& times_of(const ModelPasses& passes);
   static PartTimes times_of(const ModelCut::Part& part, const OfPasses& kinds);
   UpdateTime time_of_update(const Plan& plan, bool last_stage, double layers);
