@@ -9,6 +9,7 @@
 #include "sim/apps/choose/offers/contenders.h"
 #include "sim/apps/choose/offers/run_pricing.h"
 #include "sim/apps/choose/offers/size_search.h"
+#include "sim/apps/choose/search/bounds/memory_bounds.h"
 #include "sim/apps/choose/search/ranking.h"
 #include "sim/apps/choose/search/simple_plans.h"
 #include "sim/apps/choose/search/training_changes.h"
@@ -150,6 +151,15 @@ class RlSearch {
   }
 
  private:
+  /// Returns whether the layers' training state alone exceeds the memory, on the mean stage.
+  bool weights_exceed_memory(const Plan& plan) {
+    if (!is_layer_stack(tried_.trainer.model)) return false;
+    double bytes = 0;
+    for (const ModelCut::Part& part : cuts_.of(plan).parts)
+      bytes += floor_.bytes(plan, part.layers);
+    return bytes > static_cast<double>(plan.pp * limit_.value());
+  }
+
   /// Sets `tried_.rl.token_budget` (tokens per microbatch) to the largest useful value that fits in
   /// memory, and returns the trainer's memory use with it. Returns nullopt if no budget fits.
   std::optional<TrainerMemory> take_largest_budget() {
@@ -163,7 +173,7 @@ class RlSearch {
     std::int64_t chosen = least;
     for (rl.token_budget = least;; rl.token_budget *= 2) {
       const Scenario update = update_scenario(tried_, lengths_);
-      if (!plan_problems(update, update.plan).empty()) break;
+      if (!plan_problems(update, update.plan).empty() || weights_exceed_memory(plan)) break;
       const TrainerMemory memory = trainer_memory(tried_, lengths_);
       if (memory.update > limit_ || memory.weights + memory.forward > limit_) break;
       fitting = memory;
@@ -226,6 +236,8 @@ class RlSearch {
   const Bytes limit_;
   std::vector<std::int64_t> responses_;
   SequenceMoments lengths_;
+  CutTable cuts_{tried_.trainer};
+  const ResidentFloor floor_{tried_.trainer};
   std::map<std::pair<std::int64_t, double>, Rollout> rollouts_;
 };
 

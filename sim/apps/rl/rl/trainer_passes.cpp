@@ -7,6 +7,7 @@
 #include "sim/lowering/forward_only.h"
 #include "sim/model/layer_runs.h"
 #include "sim/plan/stage_plan.h"
+#include "sim/predict/described/described_facts.h"
 #include "sim/predict/step_mix.h"
 #include "sim/stepcast.h"
 
@@ -191,8 +192,9 @@ TrainerMemory trainer_memory(const RlScenario& scenario, const SequenceMoments& 
       std::max(plan.pp, plan.stages ? plan.stages->microbatch_group_size : 0);
   const Scenario largest =
       with_microbatches(scenario.trainer, lengths, all.max_tokens, std::min(all.count, 2 * group));
-  const Report report = predict_memory(largest, write_programs(largest));
-  const StageMemory& stage = report.memory[report.fullest_stage];
+  const StageMemory stage = std::ranges::max(
+      assess_stages(largest, write_programs(largest), workload_regime(largest, largest.plan)), {},
+      &StageMemory::share);
   const Bytes weights = stage.peak.resident[static_cast<std::size_t>(BufferCategory::kParameters)];
   const Model& model = scenario.trainer.model;
   const double tokens = microbatches_of(scenario, lengths, 1, forward_rule(scenario)).max_tokens /
