@@ -57,6 +57,26 @@ TEST(PlanSpace, APlanHasTheProgramsOfTheOneThatStandsForIt) {
       {.pp = 4, .schedule = "gpipe", .micro_batch_size = scenario.training.global_batch_size});
 }
 
+TEST(PlanSpace, TheFamilyLikeAPlanIsItsOwn) {
+  const Scenario scenario = parse_scenario(
+      R"({"model": "qwen3-30b-a3b", "topology": "dgx-h100", "stack": "megatron-core",
+          "plan": {"dp": 64}, "training": {"global_batch_size": 256, "seq_len": 4096}})",
+      Library{STEPCAST_SOURCE_DIR});
+  const PlanPattern pattern;
+  OptionalSearchAxes axes;
+  axes.refinements = axes.shared_gradients = axes.context_parallel = true;
+  const PlanSpace space(scenario, pattern, axes);
+  int checked = 0;
+  PlanFamily family{};
+  for (int number = 0; space.next(family); ++number)
+    if (number % 499 == 0)
+      space.for_each_plan(family, [&](const Plan& plan) {
+        ++checked;
+        EXPECT_EQ(space.family_like(plan), family) << to_text(plan);
+      });
+  EXPECT_GT(checked, 100);
+}
+
 TEST(PlanSpace, APatternLeavesThePlansThatItNames) {
   const Scenario scenario = random_question(5).scenario;
   const PlanPattern pattern = read_plan_pattern("tp 2, recompute full, one_f_one_b");

@@ -64,6 +64,19 @@ class Buying(unittest.TestCase):
                 self.assertLessEqual(ratio, 1 + found["margin"])
                 self.assertLessEqual(ours["run"]["time_at_confidence_s"], 86400 * found["deadline_days"])
 
+    def test_a_question_about_the_choice_alone_finds_nothing_better(self) -> None:
+        line = "--model qwen3-30b-a3b --tokens 1T --deadline 30d --global-batch-size 1024 --topologies dgx-h200"
+        wide = self.search(line)["recommendation"]
+        narrow = self.search(f"{line} --gpus {wide['num_gpus']}")["recommendation"]
+        self.assertLessEqual(wide["score_usd"], narrow["score_usd"] * 1.0001)
+
+    def test_no_row_is_slower_than_the_scenarios_own_plan(self) -> None:
+        job = "--model qwen3-30b-a3b --topology dgx-h200 --gpus 64 --global-batch-size 512 --tokens 100B"
+        best = self.search(f"{job} -o best.json")["plans"][0]["expected_step_time_s"]
+        rows = self.search("best.json --topologies dgx-h200,dgx-h100 --effort 0.01")["plans"]
+        own = next(row for row in rows if row["topology"] == "dgx-h200")
+        self.assertLessEqual(own["expected_step_time_s"], best * 1.0001)
+
     def test_predict_confirms_the_saved_choice(self) -> None:
         line = LORA + self.offers(THREE) + " --deadline 3h --confidence 95 --allowance 0 -o best.json"
         answer = self.search(line)

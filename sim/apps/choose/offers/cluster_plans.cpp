@@ -8,6 +8,7 @@
 #include <set>
 #include <utility>
 
+#include "sim/apps/choose/search/ranking.h"
 #include "sim/apps/choose/search/search.h"
 #include "sim/base/plain_text.h"
 #include "sim/frameworks/framework_rules.h"
@@ -103,6 +104,8 @@ ClusterAnswer ClusterPlans::loaded(const std::string& scenario, const std::strin
   try {
     OpenScenario open = open_scenario();
     const Topology& cluster = open.scenario.topology;
+    if (open.has_plan && open.scenario.plan.recompute != Recompute::kToFit)
+      answer.own_plan = open.scenario.plan;
     answer.num_gpus = open.scenario.num_gpus;
     if (answer.num_gpus > cluster.num_gpus())
       answer.refused = cluster.name + " has " + counted(cluster.num_gpus(), "GPU");
@@ -142,7 +145,8 @@ Seconds ClusterPlans::floor(const std::string& topology, std::optional<std::int6
   }
 }
 
-bool ClusterPlans::improve(ClusterAnswer& answer, std::vector<Plan> shortlist, bool is_short) {
+bool ClusterPlans::improve(ClusterAnswer& answer, std::vector<Plan> shortlist, bool is_short,
+                           std::optional<Seconds> to_beat) {
   if (!answer.scenario) return false;
   if (question_.now) question_.now(answer.topology + ", " + counted(answer.num_gpus, "GPU"));
   SearchOptions options = options_for(*answer.scenario);
@@ -158,32 +162,41 @@ bool ClusterPlans::improve(ClusterAnswer& answer, std::vector<Plan> shortlist, b
   options.top = 1;
   options.within = 0;
   if (question_.avoids_risk) options.caution = Caution::kMemory;
-  const auto allowance = [&](const FoundPlan& plan) {
-    return question_.avoids_risk ? risk_allowance(plan.risk) : 1;
+  const auto figure_of = [&](const FoundPlan& plan) {
+    return question_.avoids_risk ? budgeted_figure(plan) : plan.figure;
   };
   options.shortlist = std::move(shortlist);
   const bool is_screening = !options.shortlist.empty();
+  if (depth_ != Depth::kFull) options.seeds = seeds_;
   // When trying only a shortlist of plans, do not use up the memory safety margin, and do not
   // enable memory-saving settings that cost time or change the training. Both are last resorts, and
   // only a full search can show that no plan fits without them.
   if (is_screening) std::erase_if(options.economies, std::not_fn(&Economy::is_harmless));
-  options.relaxes &= !is_screening;
-  if (is_screening && answer.best)
-    options.to_beat = answer.best->step_time.value() * allowance(*answer.best);
+  // A search that finds nothing would resort to those settings, so it gets no value to beat.
+  if (is_screening || !is_data_parallel_only(answer.scenario->software.framework)) {
+    if (answer.best) {
+      const double allowance = question_.avoids_risk ? risk_allowance(answer.best->risk) : 1;
+      const Seconds known = answer.best->step_time * allowance;
+      to_beat = std::min(to_beat.value_or(known), known);
+    }
+    if (to_beat) options.to_beat = to_beat->value();
+  }
+  const bool is_whole = !is_screening && !options.to_beat;
+  options.relaxes &= is_whole;
   try {
     SearchResult result =
         stepcast::search({{.scenario = *answer.scenario, .has_plan = false}}, options);
     work_ += static_cast<double>(result.work) / asked_effort;
     is_exact_ &= result.is_exact;
     if (result.plans.empty()) {
-      if (!is_screening)
+      if (is_whole && !answer.best)
         answer.refused = result.counts.failed > 0 ? result.failure : "no plan fits in memory";
       return result.counts.failed == 0;
     }
     FoundPlan& found = result.plans.front();
-    if (!is_screening) add_winner(found.plan);
-    if (!answer.best ||
-        found.figure * allowance(found) < answer.best->figure * allowance(*answer.best)) {
+    if (!is_screening && found.step_time <= to_beat.value_or(found.step_time))
+      add_winner(found.plan);
+    if (!answer.best || figure_of(found) < figure_of(*answer.best)) {
       answer.best = std::move(found);
       answer.economies = std::move(result.economies.front());
     }
@@ -198,6 +211,7 @@ bool ClusterPlans::improve(ClusterAnswer& answer, std::vector<Plan> shortlist, b
 }
 
 void ClusterPlans::add_winner(const Plan& plan) {
+  add_seed(plan);
   // Do not add plans with CPU offloading to the shortlist for other GPU counts. Such a plan is
   // fastest only where memory is scarce.
   if (plan.replicas.offload == Offload::kNone &&
@@ -209,9 +223,18 @@ void ClusterPlans::add_winner(const Plan& plan) {
 std::size_t ClusterPlans::search(const std::string& topology, std::int64_t gpus, bool is_unlikely) {
   Visit& done = visit(topology, gpus);
   ClusterAnswer& answer = answers_[done.answer];
-  if (!std::exchange(done.is_searched, true))
+  if (!std::exchange(done.is_searched, true)) {
     done.lacks_memory = improve(answer, {}, is_unlikely || answer.best) && !answer.best;
+    if (answer.own_plan) improve(answer, {*answer.own_plan});
+  }
   return done.answer;
+}
+
+void ClusterPlans::search_below(const std::string& topology, std::int64_t gpus, Seconds to_beat) {
+  Visit& done = visit(topology, gpus);
+  ClusterAnswer& answer = answers_[done.answer];
+  improve(answer, {}, true, to_beat);
+  done.is_searched = answer.best && answer.best->step_time <= to_beat;
 }
 
 std::size_t ClusterPlans::screen(const std::string& topology, std::int64_t gpus) {

@@ -51,8 +51,13 @@ class ClusterPlans {
   /// Unless the depth is kFull, the search is shorter if screening has found a plan for this count,
   /// or if the count `is_unlikely` to win.
   std::size_t search(const std::string& topology, std::int64_t gpus, bool is_unlikely = false);
-  /// Makes screen() try `plan` too, which has won at another GPU count.
+  /// Like search(), but only for a plan whose simulated step is shorter than `to_beat`. The count
+  /// stays unsearched if there is none.
+  void search_below(const std::string& topology, std::int64_t gpus, Seconds to_beat);
+  /// Makes screen() try `plan` too, and search() start from it. It has won at another GPU count.
   void add_winner(const Plan& plan);
+  /// Makes search() start from `plan`, which has won on another cluster, unless the depth is kFull.
+  void add_seed(const Plan& plan) { seeds_.push_back(plan); }
   /// Like search(), but much faster, because it simulates only the best plans of earlier searches.
   /// The ClusterAnswer retains the best plan found by any call.
   std::size_t screen(const std::string& topology, std::int64_t gpus);
@@ -81,7 +86,8 @@ class ClusterPlans {
                        std::int64_t gpus) const;
   /// Searches the plans in `shortlist`, or all plans if it is empty. Updates `answer` if a plan
   /// beats its current best. Returns whether any plan is valid, even if it does not fit in memory.
-  bool improve(ClusterAnswer& answer, std::vector<Plan> shortlist, bool is_short = false);
+  bool improve(ClusterAnswer& answer, std::vector<Plan> shortlist, bool is_short = false,
+               std::optional<Seconds> to_beat = {});
   SearchOptions options_for(const Scenario& scenario) const;
 
   const OfferQuestion& question_;
@@ -90,7 +96,7 @@ class ClusterPlans {
   Depth depth_;
   SharedPasses* shared_;
   std::map<std::string, Visits> visits_;
-  std::vector<Plan> winners_;
+  std::vector<Plan> winners_, seeds_;
   double work_ = 0;
   bool is_exact_ = true;
 };

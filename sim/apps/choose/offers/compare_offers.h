@@ -57,6 +57,7 @@ struct ClusterAnswer {
   /// different GPU models. `owned_cost` is 0 if it is not set or the server price is unknown.
   Dollars owned_cost = {};
   std::vector<Note> network_warnings = {};
+  std::optional<Plan> own_plan = {};  ///< the plan that the user's scenario states
 };
 
 /// The key of the fact in ClusterAnswer::origin that says whether the answer is only an estimate,

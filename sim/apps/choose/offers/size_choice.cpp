@@ -31,9 +31,10 @@ Figures found_size(const ClusterAnswer& answer) {
 /// and with the result for every GPU count that had a full plan search.
 std::string search_cluster(const OfferQuestion& question, const Library& library,
                            const RunSettings& run, const std::string& topology,
-                           SharedPasses& shared) {
+                           SharedPasses& shared, std::span<const Plan> seeds) {
   OfferComparison comparison = empty_comparison(question, run);
   ClusterPlans clusters(question, library, comparison.answers, Depth::kRough, &shared);
+  for (const Plan& seed : seeds) clusters.add_seed(seed);
   // Finish all searches before writing any JSON. Offers share the entries of `comparison.answers`,
   // so the search for a later offer can improve the result of an earlier offer.
   std::map<std::size_t, SizeFindings> findings;
@@ -103,7 +104,7 @@ void SizeChoice::add_best(const OfferQuestion& question, OfferComparison& compar
   for (const std::string& topology : topologies) clusters.load(topology, 1);
   comparison.plans.resize(question.offers.size());
   const auto findings = [&](const OfferQuestion& asked, std::size_t cluster) {
-    return search_cluster(asked, library_, comparison.run, topologies[cluster], shared_);
+    return search_cluster(asked, library_, comparison.run, topologies[cluster], shared_, seeds_);
   };
   const auto read_findings = [&](std::size_t cluster, const std::string& text) {
     const JsonValue root = parse_json(text, "a worker's result").root();
@@ -127,27 +128,57 @@ void SizeChoice::add_best(const OfferQuestion& question, OfferComparison& compar
   // If there is only one cluster, search it in this process instead of a worker. The forward and
   // backward passes that the search caches (SharedPasses) are then inherited by workers that are
   // forked later.
-  if (topologies.size() == 1) return read_findings(0, findings(question, 0));
-  OfferQuestion silent = question;
-  silent.now = {};
-  WorkerPoolOptions options;
-  options.finished = [&](std::size_t cluster, const WorkResult& result) {
-    // If the worker failed, repeat its search in this process, so that the original error is thrown
-    // with its kind and location.
-    read_findings(cluster, result.ok() ? result.bytes : findings(question, cluster));
-  };
-  map_in_workers(
-      topologies.size(), [&](std::size_t cluster) { return findings(silent, cluster); }, options);
+  if (topologies.size() == 1) {
+    read_findings(0, findings(question, 0));
+  } else {
+    OfferQuestion silent = question;
+    silent.now = {};
+    WorkerPoolOptions options;
+    options.finished = [&](std::size_t cluster, const WorkResult& result) {
+      // If the worker failed, repeat its search in this process, so that the original error is
+      // thrown with its kind and location.
+      read_findings(cluster, result.ok() ? result.bytes : findings(question, cluster));
+    };
+    map_in_workers(
+        topologies.size(), [&](std::size_t cluster) { return findings(silent, cluster); }, options);
+  }
+  for (const PricedPlan& choice : comparison.plans)
+    if (const auto& best = comparison.answers[choice.answer].best) seeds_.push_back(best->plan);
+}
+
+void SizeChoice::search_winner(const OfferQuestion& question, OfferComparison& comparison) {
+  const PricedPlan best = best_choice_of(comparison);
+  const OfferQuestion asked = question_about({comparison.offers[best.offer]}, question);
+  ClusterAnswer& known = comparison.answers[best.answer];
+  std::vector<ClusterAnswer> answers;
+  ClusterPlans(asked, library_, answers, Depth::kFull, &shared_)
+      .search(known.topology, known.num_gpus);
+  ClusterAnswer& searched = answers.front();
+  if (!searched.best || same_plan(searched.best->plan, known.best->plan)) return;
+  searched.settings = known.settings;
+  predict_as_saved(asked, library_, plan_setting(searched.best->plan), searched);
+  std::swap(known, searched);
+  if (ranking_key(comparison, best) <
+      ranking_key(comparison, priced_plan(comparison, best.offer, best.answer)))
+    return std::swap(known, searched);
+  for (PricedPlan& row : comparison.plans) {
+    if (row.answer != best.answer) continue;
+    const std::int64_t max_gpus = row.max_gpus;
+    row = priced_plan(comparison, row.offer, row.answer);
+    row.max_gpus = max_gpus;
+  }
 }
 
 void SizeChoice::add_neighbors(const OfferQuestion& question, OfferComparison& comparison) {
+  if (!best_choice_of(comparison).refused.empty()) return;
+  search_winner(question, comparison);
   const PricedPlan best = best_choice_of(comparison);
-  if (!best.refused.empty()) return;
   const Offer& offer = comparison.offers[best.offer];
   const OfferQuestion asked = question_about({offer}, question);
   const ClusterAnswer known = comparison.answers[best.answer];
   ClusterPlans clusters(asked, library_, comparison.answers, Depth::kRough, &shared_);
   clusters.add_winner(known.best->plan);
+  for (const Plan& seed : seeds_) clusters.add_seed(seed);
   for (const std::int64_t gpus : neighboring_counts(comparison, offer, known)) {
     if (std::ranges::any_of(comparison.plans, [&](const PricedPlan& row) {
           return row.offer == best.offer && comparison.answers[row.answer].num_gpus == gpus;

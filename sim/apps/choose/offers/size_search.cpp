@@ -158,13 +158,30 @@ class SizeSearch {
 
   /// Evaluates the GPU count `gpus` more thoroughly. The first call for a count only tries the best
   /// plans of other counts, and the second call runs a full plan search.
-  void deepen(std::int64_t gpus) {
-    if (visit_of(gpus)) {
+  void deepen(std::int64_t gpus, const Choice& best) {
+    if (!visit_of(gpus)) {
+      clusters_.screen(terms_.topology, gpus);
+    } else if (is_usual(gpus) || gpus == best.gpus || best.gpus == 0) {
       clusters_.search(terms_.topology, gpus, !is_usual(gpus));
       screen_again();
     } else {
-      clusters_.screen(terms_.topology, gpus);
+      // Such a count needs deep pipelines, which are slow to simulate and seldom win.
+      clusters_.search_below(terms_.topology, gpus, step_to_win(gpus, best));
+      dismissed_.insert(gpus);
     }
+  }
+
+  /// Returns about the longest simulated step with which `gpus` GPUs would rank ahead of `best`.
+  Seconds step_to_win(std::int64_t gpus, const Choice& best) const {
+    const ClusterAnswer& known = *answer_of(best.gpus);
+    const FoundPlan& plan = *known.best;
+    Seconds low(0), high = plan.expected_step_time *
+                           (2.0 * static_cast<double>(best.gpus) / static_cast<double>(gpus));
+    for (int bisection = 0; bisection < 8; ++bisection) {
+      const Seconds middle = (low + high) / 2.0;
+      (key_like(known, gpus, middle) < best.key ? low : high) = middle;
+    }
+    return high * (plan.step_time / plan.expected_step_time);
   }
 
   /// Returns the GPU count at which the search starts: enough GPUs to hold twice the training state
@@ -296,7 +313,7 @@ class SizeSearch {
       for (const std::int64_t gpus : counts_) {
         const ClusterPlans::Visit* const visit = visit_of(gpus);
         if ((visit && (visit->is_searched || only_screens)) || is_ruled_out(gpus) ||
-            (reach == Reach::kRegular && !is_regular(gpus, batch_)))
+            dismissed_.contains(gpus) || (reach == Reach::kRegular && !is_regular(gpus, batch_)))
           continue;
         if (const RankingKey key = estimate(gpus, reach); key < next.key) next = {gpus, key};
       }
@@ -304,7 +321,7 @@ class SizeSearch {
         if (reach != Reach::kExpected || best.gpus == 0 || visit_of(best.gpus)->is_searched) return;
         next = best;
       }
-      deepen(next.gpus);
+      deepen(next.gpus, best);
     }
   }
 
@@ -323,6 +340,7 @@ class SizeSearch {
   const Offer& terms_;
   ClusterPlans& clusters_;
   std::vector<std::int64_t> counts_;
+  std::set<std::int64_t> dismissed_;  // the counts that search_below() has tried for this offer
   std::int64_t batch_ = 1;
 };
 

@@ -79,25 +79,12 @@ Candidate CandidateQueue::pop() {
   return std::move(entries_[index].candidate);
 }
 
-std::optional<Candidate> CandidateQueue::pop_lowest_bound(
-    const std::function<bool(const Candidate&)>& suits) {
-  return pop_lowest([&](const Key& key) { return entries_[key.second].candidate.likely; },
-                    std::numeric_limits<double>::infinity(), memory_limit_, suits);
-}
-
 std::optional<Candidate> CandidateQueue::pop_best(
     const std::function<bool(const Candidate&)>& suits, double most, double memory_share) {
-  return pop_lowest(&Key::first, most, memory_share, suits);
-}
-
-std::optional<Candidate> CandidateQueue::pop_lowest(
-    const std::function<double(const Key&)>& value, double most, double memory_share,
-    const std::function<bool(const Candidate&)>& suits) {
-  const auto key = [&](const Key& of) { return std::pair(value(of), of.second); };
   auto lowest = heap_.end();
   for (auto at = heap_.begin(); at != heap_.end(); ++at)
     if (const Entry& entry = entries_[at->second];
-        (lowest == heap_.end() ? value(*at) <= most : key(*at) < key(*lowest)) &&
+        (lowest == heap_.end() ? at->first <= most : *at < *lowest) &&
         entry.candidate.bound.likely_memory_share() + entry.memory.mean() <= memory_share &&
         suits(entry.candidate))
       lowest = at;

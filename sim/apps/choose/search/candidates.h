@@ -37,9 +37,6 @@ class CandidateQueue {
   /// Removes and returns the candidate plan with the lowest estimated cost, which best_estimate()
   /// reported.
   Candidate pop();
-  /// Removes and returns the plan with the lowest uncorrected estimate (Candidate::likely), among
-  /// those for which `suits` is true and that are expected to fit in memory.
-  std::optional<Candidate> pop_lowest_bound(const std::function<bool(const Candidate&)>& suits);
   /// Removes and returns the plan with the lowest corrected estimate, among those that `suits`, are
   /// estimated at no more than `most`, and are expected to need at most `memory_share` of the GPU.
   std::optional<Candidate> pop_best(const std::function<bool(const Candidate&)>& suits, double most,
@@ -91,9 +88,6 @@ class CandidateQueue {
   static Features features_of(const Plan& plan);
   static void apply(const Lesson& lesson, Entry& entry);
   double estimate(const Entry& entry) const;
-  std::optional<Candidate> pop_lowest(const std::function<double(const Key&)>& value, double most,
-                                      double memory_share,
-                                      const std::function<bool(const Candidate&)>& suits);
 
   double memory_limit_;
   std::vector<Entry> entries_;

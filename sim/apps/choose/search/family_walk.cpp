@@ -17,10 +17,6 @@ constexpr double kWeightOfOtherShardings = 0.25;
 
 }  // namespace
 
-FamilyWalk::FamilyWalk(const PlanSpace& space) : space_(space) {
-  for (const PlanFamily& family : space.starting_points()) moves_.insert({.to = family});
-}
-
 double FamilyWalk::expected_score(const Move& move) const {
   if (move.from_score == 0) return 0;
   const auto known = ratios_.find(move.change);

@@ -15,14 +15,17 @@
 namespace stepcast {
 
 /// A best-first search over plan families, which are sets of parallelism plans that differ only in
-/// their pipeline settings. Starting from PlanSpace::starting_points(), it changes one setting of a
+/// their pipeline settings. From the families of start_at(), it changes one setting of a
 /// well-scoring family at a time. Scores are based on lower bounds, which are tighter for some ZeRO
 /// stages than for others, so a score is compared only with the best score of the same ZeRO stage.
 class FamilyWalk {
  public:
   /// Starts a best-first search over the parallelism plans of `space`. Keeps a reference to
   /// `space`.
-  explicit FamilyWalk(const PlanSpace& space);
+  explicit FamilyWalk(const PlanSpace& space) : space_(space) {}
+
+  /// Makes next_promising() return `family` before any move, unless it has been visited.
+  void start_at(const PlanFamily& family) { moves_.insert({.to = family}); }
 
   /// Returns the unvisited plan family with the best expected score. Returns nullopt if that score
   /// exceeds `slack` times the best score with the same ZeRO stage.

@@ -272,11 +272,42 @@ bool PlanSpace::has_plans(const PlanFamily& family) const {
   return found;
 }
 
-std::vector<PlanFamily> PlanSpace::starting_points() const {
-  const auto at_most = [&](LayerAxis axis, std::int64_t most) {
-    const auto below = std::ranges::upper_bound(values_[axis], most) - values_[axis].begin();
-    return static_cast<std::size_t>(std::max<std::ptrdiff_t>(below - 1, 0));
+std::size_t PlanSpace::at_most(LayerAxis axis, std::int64_t most) const {
+  const auto below = std::ranges::upper_bound(values_[axis], most) - values_[axis].begin();
+  return static_cast<std::size_t>(std::max<std::ptrdiff_t>(below - 1, 0));
+}
+
+PlanFamily PlanSpace::family_like(const Plan& plan) const {
+  PlanFamily family{};
+  const auto set = [&](LayerAxis axis, auto value) {
+    const auto found = std::ranges::find(values_[axis], static_cast<std::int64_t>(value));
+    if (axis <= kMicrobatchAxis)
+      family[axis] = static_cast<std::uint8_t>(at_most(axis, static_cast<std::int64_t>(value)));
+    else if (found != values_[axis].end())
+      family[axis] = static_cast<std::uint8_t>(found - values_[axis].begin());
   };
+  set(kTpAxis, plan.tp);
+  set(kCpAxis, plan.cp);
+  set(kEpAxis, plan.experts.ranks);
+  set(kMicrobatchAxis,
+      std::min(plan.micro_batch_size, scenario_.training.global_batch_size * plan.tp * plan.cp *
+                                          plan.pp / scenario_.num_gpus));
+  set(kExchangeAxis, plan.cp_exchange);
+  set(kEtpAxis, plan.experts.tensor_ranks);
+  set(kDispatcherAxis, plan.experts.dispatcher);
+  set(kShardingAxis, plan.zero_stage);
+  if (const std::int64_t group = plan.replicas.shard_group * plan.tp; group < scenario_.num_gpus)
+    set(kShardGroupAxis, group);
+  set(kTpOverlapAxis, overlap_value(plan));
+  const auto recompute = std::ranges::find_if(recomputes_, [&](const RecomputeChoice& choice) {
+    return (choice.recompute == Recompute::kToFit && plan.recompute == Recompute::kBlock) ||
+           (choice.recompute == plan.recompute && choice.detail == plan.recompute_detail);
+  });
+  set(kRecomputeAxis, recompute - recomputes_.begin());
+  return normalized(family);
+}
+
+std::vector<PlanFamily> PlanSpace::starting_points(bool has_every_cp) const {
   // Returns `family` if it contains a valid parallelism plan. It may contain none, because the
   // training framework may not support a default setting. In that case, looks for a valid family
   // with another context-parallel communication method, expert tensor-parallel size or
@@ -313,21 +344,27 @@ std::vector<PlanFamily> PlanSpace::starting_points() const {
     return moved(family, kEpAxis, at_most(kEpAxis, node));
   };
   for (std::size_t tp = 0; tp < values_[kTpAxis].size(); ++tp)
-    for (std::size_t cp = 0; cp < values_[kCpAxis].size(); ++cp) {
+    for (std::size_t cp = 0; cp < (has_every_cp ? values_[kCpAxis].size() : 1); ++cp) {
       PlanFamily family = moved(moved({}, kTpAxis, tp), kCpAxis, cp);
       add(moved(family, kEpAxis, at_most(kEpAxis, kUsualEp)));
-      // Also start the search from a plan that saves memory for MoE models: DeepEP over two nodes,
-      // and recomputation of the modules without large GEMMs, such as norms.
-      if (axes_.refinements && cheap != recomputes_.end() && values_[kEpAxis].size() > 1 &&
-          !pins("dispatcher"))
-        add(moved(moved(moved(family, kEpAxis, at_most(kEpAxis, 2 * node)), kDispatcherAxis, 1),
-                  kRecomputeAxis, static_cast<std::size_t>(cheap - recomputes_.begin())));
-      if (axes_.refinements && values_[kEpAxis].size() > 1)
-        add(recomputed(family, kMoeMicrobatchTokens));
+      const bool varies_ep = values_[kEpAxis].size() > 1, is_unsplit = tp + cp == 0;
+      // MoE models also start from DeepEP with recomputation of the modules without large GEMMs:
+      // over two nodes to save memory, and within one node at a large microbatch.
+      const auto add_deep_ep = [&](const PlanFamily& from) {
+        if (axes_.refinements && cheap != recomputes_.end() && varies_ep && !pins("dispatcher"))
+          add(moved(moved(from, kDispatcherAxis, 1), kRecomputeAxis,
+                    static_cast<std::size_t>(cheap - recomputes_.begin())));
+      };
+      add_deep_ep(moved(family, kEpAxis, at_most(kEpAxis, 2 * node)));
+      if (is_unsplit) add_deep_ep(recomputed(family, kLargeMicrobatchTokens));
+      if (axes_.refinements && varies_ep) add(recomputed(family, kMoeMicrobatchTokens));
       if (!axes_.shared_gradients) continue;
       family = moved(family, kShardingAxis, values_[kShardingAxis].size() - 1);
       add(moved(family, kEpAxis, at_most(kEpAxis, kUsualEp)));
       add(recomputed(family, kLargeMicrobatchTokens));
+      // GPUs with much memory can hide the all-gathers of all experts behind one large microbatch.
+      if (is_unsplit && varies_ep)
+        add(moved(recomputed(family, kMaxTokensPerMicrobatch), kEpAxis, 0));
     }
   return families;
 }

@@ -76,8 +76,10 @@ class PlanSpace {
   /// combination. Start with all zeros. Returns false after the last combination.
   bool next(PlanFamily& family) const;
   /// Returns the combinations of layer settings (plan families) at which a search starts: the usual
-  /// settings for each tp and cp.
-  std::vector<PlanFamily> starting_points() const;
+  /// settings for each tp, and for each cp or only the smallest.
+  std::vector<PlanFamily> starting_points(bool has_every_cp) const;
+  /// Returns the family that is nearest to `plan`, which may be for another number of GPUs.
+  PlanFamily family_like(const Plan& plan) const;
   /// Returns a copy of `family`, a combination of layer settings, in which the setting `axis` (such
   /// as tp) has the value with index `value`. Settings that no longer apply are reset.
   PlanFamily moved(PlanFamily family, std::size_t axis, std::size_t value) const;
@@ -105,6 +107,8 @@ class PlanSpace {
   void choose_offload();
   /// Returns whether the user's partial plan (PlanPattern) fixes the plan field `field`.
   bool pins(std::string_view field) const;
+  /// Returns the index of the largest size of `axis` that is at most `most`, or else 0.
+  std::size_t at_most(LayerAxis axis, std::int64_t most) const;
   PlanFamily normalized(PlanFamily family) const;
   /// Returns a Plan with the layer settings (tp, cp, ep, ...) that all plans of `family` share, or
   /// nullopt if the family has no plans.

@@ -11,8 +11,7 @@
 namespace stepcast {
 namespace {
 
-/// The work budgets of try_switches() and try_larger_shard_groups().
-constexpr std::int64_t kMaxSwitchWork = 400'000, kMaxShardGroupWork = 100'000;
+constexpr std::int64_t kMaxSwitchWork = 400'000;  // the work budget of try_switches()
 /// The most plans of each kind that try_cautious_plans() simulates.
 constexpr int kCautiousTrials = 4;
 
@@ -63,6 +62,16 @@ bool QuestionSearch::advance(std::optional<Candidate> candidate) {
   return true;
 }
 
+/// Returns whether the estimate of `plan` is better than that of the best plan.
+bool QuestionSearch::promises_gain(const Plan& plan) {
+  constexpr double kLeastGain = 0.002;
+  PlanBounds& bounds = placed(plan).bounds;
+  const PlanBound bound = bounds.sharpened(plan, bounds.of(plan));
+  const FoundPlan& best = result_.plans[*best_];
+  return candidate_of(plan, bound, 0).likely <
+         candidate_of(best.plan, best.bound, 0).likely * (1 - kLeastGain);
+}
+
 /// Tries to improve the best plan by changing one minor option at a time, such as
 /// reshard_after_forward. Whenever this finds a better plan, it starts over from that plan.
 void QuestionSearch::try_switches() {
@@ -75,7 +84,7 @@ void QuestionSearch::try_switches() {
     for (const Plan& plan : space_.with_one_switch_changed(result_.plans[*from].plan)) {
       result_.complete &= !deadline_.has_passed();
       if (!result_.complete || has_spent(kMaxSwitchWork, begin)) return;
-      try_variant(plan);
+      if (options_.aim != SearchAim::kNearBest || promises_gain(plan)) try_variant(plan);
       if (best_ != from) break;
     }
   }
@@ -117,38 +126,6 @@ void QuestionSearch::try_neighbors() {
     while (best_ == from && !has_spent(kMaxSimulationWork, begin) && !deadline_.has_passed())
       if (!advance(queue_.pop_best(suits, kInfinity, kInfinity))) break;
   }
-}
-
-/// Returns whether `plan` uses ZeRO-2 or ZeRO-3 with a larger shard group than every simulated plan
-/// of the same ZeRO stage. Returns false if no plan of that stage has been simulated.
-bool QuestionSearch::has_untried_shard_group(const Plan& plan) const {
-  const auto gpus = [](const Plan& of) { return of.sharers() * of.tp; };
-  std::int64_t largest = 0;
-  for (const FoundPlan& found : result_.plans)
-    if (found.plan.zero_stage == plan.zero_stage) largest = std::max(largest, gpus(found.plan));
-  return plan.zero_stage > 1 && largest > 0 && gpus(plan) > largest;
-}
-
-/// Simulates one plan for each ZeRO shard group size that is larger than the sizes tried so far. If
-/// one of them becomes the best plan, the search resumes.
-///
-/// The main search can miss these plans, because it raises a plan's estimate by the amount by which
-/// similar plans exceeded their lower bounds. A plan with a small shard group can take twice as
-/// long as its bound, which inflates the estimates of all plans with its ZeRO stage. This function
-/// therefore picks plans whose estimate without that correction (Candidate::likely) is below
-/// `to_beat`.
-void QuestionSearch::try_larger_shard_groups(double to_beat) {
-  const auto suits = [&](const Candidate& candidate) {
-    return candidate.likely < to_beat && has_untried_shard_group(candidate.plan) &&
-           !tried_.contains(to_text(candidate.plan));
-  };
-  const std::optional<std::size_t> before = best_;
-  const std::int64_t begin = work();
-  while (!has_spent(kMaxShardGroupWork, begin) && !deadline_.has_passed())
-    if (!advance(queue_.pop_lowest_bound(suits))) break;
-  if (best_ == before) return;
-  simulate_candidates();
-  try_switches();
 }
 
 /// If the best plan has uneven pipeline stages, also simulates it with evenly split layers. Users
@@ -206,6 +183,9 @@ void QuestionSearch::try_near_best(bool must_be_safe, const PlanSpace::PlanTest&
 /// a safe one, one without unmeasured options, and one that does not split the dense layers.
 void QuestionSearch::try_cautious_plans() {
   if (!result_.plans[*best_].is_safe()) try_near_best(true, [](const Plan&) { return true; });
+  // A step that waits for sharded weights is less certain, which a buyer has to budget for.
+  if (options_.caution == Caution::kMemory && result_.plans[*best_].plan.zero_stage > 1)
+    try_near_best(false, [](const Plan& plan) { return plan.zero_stage < 2; });
   if (options_.caution == Caution::kMemory || exceeds_short_budget(work_of_best_)) return;
   const bool has_safe = std::ranges::any_of(result_.plans, [&](const FoundPlan& found) {
     return found.is_safe() &&

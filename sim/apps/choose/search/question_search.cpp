@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "sim/apps/choose/search/family_walk.h"
+#include "sim/engine/steady_state.h"
 #include "sim/frameworks/framework_rules.h"
 #include "sim/plan/rules/feasibility.h"
 #include "sim/predict/programs.h"
@@ -29,25 +30,23 @@ constexpr std::int64_t kMaxWorkWithoutFit = 600'000;
 /// in their pipelines), even after the kThoroughBounding budget is spent. Large MoE layers can
 /// spend that budget on only a few families.
 constexpr double kThoroughFamilies = 300;
-/// With SearchAim::kNearBest, the bounds end after kThoroughBounding and kEnoughFamilies, which
-/// scale with the effort, but not before kLeastBounding. In 79 searches for five MoE models, the
-/// best plan had always been bounded within kThoroughBounding.
-constexpr std::int64_t kLeastBounding = 160'000;
-constexpr double kEnoughFamilies = 150;
 /// The search tries at least this many plans before it dismisses the remaining plans on the basis
 /// of their estimated costs.
 constexpr std::size_t kThoroughTrials = 6;
-/// A shortened search for a framework that has only data parallelism needs fewer. Its plans differ
-/// in few ways, so their estimates rank them well.
-constexpr std::size_t kThoroughReplicaTrials = 3;
+/// Fewer suffice with SearchAim::kNearBest, and in a shortened search for a framework that has only
+/// data parallelism, whose plans differ in few ways.
+constexpr std::size_t kFewTrials = 3;
+/// With SearchAim::kNearBest, the search ends after this many simulations without a real gain.
+constexpr std::ptrdiff_t kFruitlessTrials = 4;
 constexpr std::int64_t kWorkOfFamily = 30, kWorkOfPlan = 15, kExecutedOpsPerWork = 8;
 
 /// A plan family (plans that differ only in their pipelines) is promising if its expected score is
 /// within this factor of the best score with the same ZeRO stage. The search computes lower bounds
 /// for the promising families.
 constexpr double kFamilySlack = 1.1;
-/// Once half of the budget kThoroughSimulation is spent, a plan that differs only in details from
-/// simulated plans is skipped unless it might beat the best plan by this fraction.
+/// With SearchAim::kNearBest, or once half of the budget kThoroughSimulation is spent, a plan that
+/// differs only in details from simulated plans is skipped unless it might beat the best plan by
+/// this fraction.
 constexpr double kLeastGainOfVariant = 0.005;
 
 /// Returns the fewest GPUs that can hold the job's ranks, which may share them.
@@ -81,24 +80,9 @@ double least_figure(const Scenario& scenario, const SearchOptions& options, Seco
 }
 
 std::int64_t work_of_simulating(const Job& job, std::size_t ranks) {
-  std::int64_t executed = 0;
-  for (const Program& program : job.programs)
-    for (const Call& call : program.calls) executed += std::ssize(program.blocks[call.block].ops);
-  const auto programs = std::ssize(job.programs);
-  return executed * std::max(static_cast<std::int64_t>(ranks), programs) / programs /
+  const std::size_t programs = job.programs.size();
+  return static_cast<std::int64_t>(count_ops(job) * std::max(ranks, programs) / programs) /
          kExecutedOpsPerWork;
-}
-
-/// Returns whether two plans exceed their lower bounds by about the same factor. That factor is set
-/// by the pipeline's depth, the sharding, the expert-parallel traffic and the length of the
-/// kernels.
-bool have_same_bottlenecks(const Plan& a, const Plan& b) {
-  const auto key = [](const Plan& plan) {
-    return std::tuple(plan.tp, plan.pp, plan.cp, plan.cp_exchange, plan.experts.ranks,
-                      plan.micro_batch_size, plan.zero_stage, plan.replicas.shard_group,
-                      plan.replicas.offload, plan.replicas.offload_activations);
-  };
-  return key(a) == key(b);
 }
 
 PlanMemory memory_of_plan(const Job& job, const Report& report) {
@@ -259,18 +243,29 @@ void QuestionSearch::try_offload() {
 void QuestionSearch::bound_families() {
   if (!has_precision(question_.topology, question_.num_gpus, question_.training)) return;
   FamilyWalk walk(space_);
+  for (const Plan& seed : options_.seeds) walk.start_at(space_.family_like(seed));
+  bool trusts_seeds = options_.aim == SearchAim::kNearBest && !options_.seeds.empty();
+  const auto add_starting_points = [&] {
+    for (const PlanFamily& family : space_.starting_points(!trusts_seeds)) walk.start_at(family);
+  };
+  add_starting_points();
   for (double families = 0;
        !has_spent(queue_.size() == 0 ? kMaxWorkWithoutFit : kMaxBoundingWork);) {
+    if (options_.aim == SearchAim::kFirstFit && queue_.size() > 0 && has_spent(kThoroughBounding))
+      break;
     // Stop at half of the time limit, to leave time for simulations. Continue if no plan has been
     // found yet, since the search would otherwise have no result.
     if (deadline_.has_passed(0.5) && result_.counts.plans > 0) {
       result_.complete = false;
       break;
     }
-    if (options_.aim != SearchAim::kBest && queue_.size() > 0 && work() > kLeastBounding &&
-        has_spent(kThoroughBounding) && families >= kEnoughFamilies * options_.effort)
-      break;
     std::optional<PlanFamily> family = walk.next_promising(kFamilySlack);
+    if (!family && trusts_seeds) {
+      if (queue_.size() > 0) break;
+      trusts_seeds = false;
+      add_starting_points();
+      continue;
+    }
     const bool is_thorough = !has_spent(kThoroughBounding) || queue_.size() == 0 ||
                              families < kThoroughFamilies * options_.effort;
     if (!family && is_thorough && !options_.techniques.every_switch)
@@ -399,15 +394,14 @@ void QuestionSearch::retry_with_more_recomputed(const Candidate& candidate) {
                            static_cast<std::size_t>(result_.counts.plans++)));
 }
 
-/// Returns whether `candidate` cannot beat the best plan by the fraction `gain`. Its cost is
-/// extrapolated from each simulated plan that `is_similar` to it, and the spread of these
-/// extrapolations serves as the error margin.
-bool QuestionSearch::cannot_gain(const Candidate& candidate, double gain,
-                                 bool (*is_similar)(const Plan&, const Plan&)) {
+/// Returns whether `candidate` cannot beat the best plan by kLeastGainOfVariant. Its cost is
+/// extrapolated from each simulated variant, and the spread of these extrapolations serves as the
+/// error margin.
+bool QuestionSearch::cannot_gain(const Candidate& candidate) {
   std::vector<double> estimates;
   bool has_room = options_.aim == SearchAim::kNearBest;
   for (const FoundPlan& found : result_.plans) {
-    if (!is_similar(found.plan, candidate.plan)) continue;
+    if (!CandidateQueue::are_variants(found.plan, candidate.plan)) continue;
     if (const double likely = candidate_of(found.plan, found.bound, 0).likely; likely > 0)
       estimates.push_back(found.figure * candidate.likely / likely);
     // Keep the candidate if all of its simulated variants nearly fill the GPU's memory and the
@@ -417,7 +411,7 @@ bool QuestionSearch::cannot_gain(const Candidate& candidate, double gain,
   }
   if (!best_ || estimates.size() < 2 || !has_room) return false;
   const auto [least, most] = std::ranges::minmax(estimates);
-  return least - (most - least) > result_.plans[*best_].figure * (1 - gain);
+  return least - (most - least) > result_.plans[*best_].figure * (1 - kLeastGainOfVariant);
 }
 
 /// Returns the highest estimated cost at which a plan is still worth simulating: the best result so
@@ -433,9 +427,19 @@ double QuestionSearch::highest_promising_estimate() {
 /// Returns whether the search can stop simulating. `estimate` is the next plan's estimated cost,
 /// `trials` the number of plans tried, and `begin` the work counter before the first of them.
 bool QuestionSearch::has_enough(double estimate, std::size_t trials, std::int64_t begin) {
+  if (options_.aim == SearchAim::kNearBest) {
+    if (loses(estimate)) return true;
+    if (!best_) return false;
+    const auto first_good = std::ranges::find_if(result_.plans, [&](const FoundPlan& found) {
+      return found.figure < result_.plans[*best_].figure * (1 + kLeastGainOfVariant);
+    });
+    return result_.plans.end() - first_good > kFruitlessTrials ||
+           (trials >= kFewTrials &&
+            estimate > highest_promising_estimate() * (1 + kLeastGainNearBest));
+  }
   const bool ranks_well =
       options_.effort < 1 && is_data_parallel_only(options_.techniques.framework);
-  return best_ && trials >= (ranks_well ? kThoroughReplicaTrials : kThoroughTrials) &&
+  return best_ && trials >= (ranks_well ? kFewTrials : kThoroughTrials) &&
          has_spent(kThoroughSimulation, begin) && estimate > highest_promising_estimate();
 }
 
@@ -473,16 +477,8 @@ void QuestionSearch::simulate_candidates() {
         continue;
       }
     }
-    if (has_spent(kThoroughSimulation / 2, begin) &&
-        cannot_gain(candidate, kLeastGainOfVariant, CandidateQueue::are_variants)) {
-      skipped.push_back(std::move(candidate));
-      continue;
-    }
-    if (options_.aim == SearchAim::kNearBest && !is_over &&
-        cannot_gain(candidate, kLeastGainNearBest, have_same_bottlenecks)) {
-      // The skipped plan is charged like a simulation. Otherwise the search would spend the saved
-      // time on ever less promising plans.
-      work_ += work_of_best_;
+    if ((options_.aim == SearchAim::kNearBest || has_spent(kThoroughSimulation / 2, begin)) &&
+        cannot_gain(candidate)) {
       skipped.push_back(std::move(candidate));
       continue;
     }
@@ -500,21 +496,15 @@ SearchResult QuestionSearch::run(KnownMemory known) {
   const bool is_open = options_.shortlist.empty();
   is_open ? bound_families() : bound_shortlist();
   simulate_candidates();
-  const bool improves = is_open && !(best_ && options_.aim == SearchAim::kFirstFit);
-  if (improves) try_offload();
-  if (improves && best_) {
-    // Save the best plan's estimate before try_switches() tunes minor options such as
-    // reshard_after_forward. It is compared with queued plans, which still have the defaults for
-    // those options.
-    const FoundPlan& best = result_.plans[*best_];
-    const double likely = candidate_of(best.plan, best.bound, 0).likely;
+  const bool refines = !best_ || (options_.aim != SearchAim::kFirstFit &&
+                                  !loses(result_.plans[*best_].simulated_figure()));
+  if (is_open && refines) try_offload();
+  if (is_open && refines && best_) {
     try_switches();
-    if (options_.effort >= 1) try_larger_shard_groups(likely * (1 - kLeastGainOfVariant));
     if (options_.effort >= 1 && options_.aim == SearchAim::kBest) try_neighbors();
   }
   if (is_open && options_.finds_supported) try_even_stages();
-  if (best_ && options_.aim != SearchAim::kFirstFit && options_.caution_within() > 0)
-    try_cautious_plans();
+  if (best_ && refines && options_.caution_within() > 0) try_cautious_plans();
   if (best_) try_without_headroom();
   result_.work += work();
   for (const auto& [gpus, on] : placed_)

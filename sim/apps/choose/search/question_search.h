@@ -82,10 +82,10 @@ class QuestionSearch {
   /// of the best result. The margin is kErrorOfEstimates times the relative difference between the
   /// best plan's estimate and its simulated cost, but at most kMaxEstimateSlack.
   static constexpr double kErrorOfEstimates = 0.25, kMaxEstimateSlack = 0.02;
-  /// A plan's lower bound on memory is usually below its simulated peak by about this fraction of
+  /// A plan's estimate of memory is usually below its simulated peak by about this fraction of
   /// the GPU's capacity.
   static constexpr double kMemoryBoundGap = 0.02;
-  /// The gain that a plan must promise over simulated plans of its kind, with SearchAim::kNearBest.
+  /// A plan that is within this fraction of the best counts as near it.
   static constexpr double kLeastGainNearBest = 0.01;
   /// The number of additional plans to try if the time limit or work budget runs out before any
   /// plan has fit in memory.
@@ -122,8 +122,11 @@ class QuestionSearch {
   bool is_deferred(const PlanFamily& family) const;
   void try_offload();
   void bound_families();
-  bool cannot_gain(const Candidate& candidate, double gain,
-                   bool (*is_similar)(const Plan&, const Plan&));
+  bool cannot_gain(const Candidate& candidate);
+  /// Returns whether `figure` is clearly worse than SearchOptions::to_beat.
+  bool loses(double figure) const {
+    return figure > options_.to_beat.value_or(kInfinity) * (1 + kMaxEstimateSlack);
+  }
   double highest_promising_estimate();
   bool has_enough(double estimate, std::size_t trials, std::int64_t begin);
   bool sharpen(Candidate& candidate);
@@ -137,11 +140,10 @@ class QuestionSearch {
   // question_refinement.cpp defines these phases.
   void try_variant(const Plan& plan);
   bool advance(std::optional<Candidate> candidate);
+  bool promises_gain(const Plan& plan);
   void try_switches();
   std::optional<double> least_excess(const Plan& plan);
   void try_neighbors();
-  bool has_untried_shard_group(const Plan& plan) const;
-  void try_larger_shard_groups(double to_beat);
   void try_even_stages();
   void try_near_best(bool must_be_safe, const PlanSpace::PlanTest& suits);
   void try_cautious_plans();

@@ -8,6 +8,7 @@
 #include "sim/apps/choose/search/simple_plans.h"
 #include "sim/frameworks/framework_rules.h"
 #include "sim/plan/plan_summary.h"
+#include "sim/predict/result/run_step.h"
 #include "sim/report/training_cost.h"
 
 namespace stepcast {
@@ -86,6 +87,11 @@ std::int64_t remove_variants(FoundPlans& plans) {
 
 }  // namespace
 
+double budgeted_figure(const FoundPlan& plan) {
+  return plan.cautious_figure() *
+         (plan.report->step_time_at(kUpperQuartile) / plan.report->expected_step_time);
+}
+
 void bill_whole_run(const SearchResult& result, const SearchOptions& options, FoundPlan& plan) {
   if (options.goal != Goal::kRent || !plan.report || !plan.report->run || !plan.report->run->ends)
     return;
@@ -101,6 +107,10 @@ FoundPlan recommended(const SearchResult& result, const FoundPlan& fastest,
     if (plan.question == fastest.question &&
         plan.figure <= fastest.figure * (1 + options.caution_within()))
       near.push_back(&plan);
+  if (options.caution == Caution::kMemory)
+    return *std::ranges::min(near, {}, [](const FoundPlan* plan) {
+      return std::pair(budgeted_figure(*plan), complexity_of(plan->plan));
+    });
   const FoundPlan& safest = *std::ranges::min(near, {}, &FoundPlan::risk);
   const auto doubts = [&](const FoundPlan* plan) {
     return std::pair(plan->is_riskier_than(safest), options.unmeasured(plan->plan));

@@ -5,6 +5,10 @@
 
 namespace stepcast {
 
+/// Returns the figure that a buyer would budget for: that of the upper quartile of the step time,
+/// with an allowance for running out of memory. `plan` must have its report.
+double budgeted_figure(const FoundPlan& plan);
+
 /// Plans within this fraction of each other count as equally good, so the user's own or the
 /// simplest of them is recommended.
 inline constexpr double kEqualWithin = 0.02;

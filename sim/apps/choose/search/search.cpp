@@ -425,7 +425,9 @@ SearchResult search(const std::vector<OpenScenario>& questions, const SearchOpti
     if (questions[i].has_plan && !result.own)
       result.own = QuestionSearch(asked, i, options, deadline).try_own_plan();
     question = with_harmless_economies(asked, options);
-    Outcome answer = answer_question(question, i, options, deadline);
+    SearchOptions seeded = options;
+    if (questions[i].has_plan) seeded.seeds.push_back(asked.plan);
+    Outcome answer = answer_question(question, i, std::move(seeded), deadline);
     if (is_data_parallel_only(question.software.framework))
       answer = EconomySearch(question, i, options, deadline, std::move(answer)).run();
     result.economies.push_back(

@@ -42,8 +42,8 @@ inline constexpr double kSearchMargin = 0.05;
 /// How closely a search has to find the best plan.
 enum class SearchAim : std::uint8_t {
   kBest,
-  /// A plan within about 1 % of the best is as good, as in a comparison of clusters. Fewer plans
-  /// are bounded, and a plan is not simulated if similar ones show that it gains less than that.
+  /// A plan within about 1 % of the best is as good, as in a comparison of clusters. Estimates
+  /// decide from the start which plans are simulated, and seeds replace most starting points.
   kNearBest,
   kFirstFit,  ///< The search ends with the most promising plan that fits in memory.
 };
@@ -51,7 +51,7 @@ enum class SearchAim : std::uint8_t {
 /// What a recommendation avoids among the plans within kCautionWithin of the best (caution.h).
 enum class Caution : std::uint8_t {
   kAmongListed,  ///< like kFull, but only among the plans within SearchOptions::within
-  kMemory,       ///< a risk of running out of memory
+  kMemory,       ///< a risk of running out of memory or of being slow (budgeted_figure())
   kFull,         ///< that risk, and then unmeasured options
 };
 
@@ -70,6 +70,8 @@ struct SearchOptions {
   /// If not empty, only these plans are tried, after adapting each to the scenario's GPU count and
   /// batch size.
   std::vector<Plan> shortlist = {};
+  /// Plans that are good for this job on other GPUs. The search starts from their settings too.
+  std::vector<Plan> seeds = {};
   /// The memory-saving settings that a fine-tuning search may enable. Those that also save time and
   /// leave the loss unchanged (Economy::is_harmless) are enabled whenever they apply. The others
   /// are enabled only to avoid sharding or offloading, or to fit in memory at all.
@@ -106,7 +108,8 @@ struct SearchOptions {
   /// they are simulated.
   std::function<void(std::size_t done, std::size_t total)> progress = {};
   /// A known value of the objective (per step) to improve on. Plans whose lower bound exceeds it
-  /// are not simulated, so the result may contain no plan.
+  /// are not simulated, nor with kNearBest those whose estimate does, so the result may contain no
+  /// plan.
   std::optional<double> to_beat = {};
   /// An optional cache that speeds up searches for the same model on several clusters.
   SharedPasses* shared_passes = nullptr;
@@ -115,9 +118,7 @@ struct SearchOptions {
   double caution_within() const {
     return caution == Caution::kAmongListed ? std::min(within, kCautionWithin) : kCautionWithin;
   }
-  int unmeasured(const Plan& plan) const {
-    return caution == Caution::kMemory ? 0 : unmeasured_options(techniques.framework, plan);
-  }
+  int unmeasured(const Plan& plan) const { return unmeasured_options(techniques.framework, plan); }
 };
 
 /// A plan that was simulated.
