@@ -190,7 +190,8 @@ TEST(PriceLists, ALimitCountsWhatItsHeadingNames) {
        {std::tuple("GPUs in stock", "4", 4), std::tuple("GPU availability", "4", 4),
         std::tuple("Available GPU nodes", "4", 32), std::tuple("Stock", "4", 32),
         std::tuple("Max nodes available", "4", 32), std::tuple("Max GPUs", "16", 16),
-        std::tuple("Nodes available", "1", 8)}) {
+        std::tuple("Nodes available", "1", 8), std::tuple("Machines available", "1", 8),
+        std::tuple("Max nodes", "64 GPUs", 64)}) {
     const std::string file =
         folder.write("q.csv", std::string("gpu,gpus_per_node,price_per_gpu_hour,") + heading +
                                   "\nH100,8,2," + count + "\n");
@@ -277,6 +278,7 @@ TEST(PriceLists, WhatCannotBeReadIsRefusedWithItsLineAndValue) {
            {"gpu,price,term,comment\nH100,2,on demand,3 month minimum",
             ":2: comment = \"3 month minimum\" contradicts"},
            {"gpu,price,max_gpus\nH100,2,16 of 64", ":2: max_gpus = \"16 of 64\""},
+           {"gpu,price,Instance max GPUs\nH100,2,8", ":2: instance_max_gpus = \"8\" is under"},
            {"gpu,price,max_gpus\nH100,2,None", ":2: max_gpus = \"None\""},
            {"gpu,price,comment\nH100,2,Sold out", ":2: is not available"},
            {"gpu,price,comment\nH100,2,plus $500 for setup", ": has columns or text whose meaning"},

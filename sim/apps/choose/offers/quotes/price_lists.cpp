@@ -99,8 +99,8 @@ class SheetReader {
     }
     if (!rows_.empty()) fill_merged_cells(row, rows_.back());
     for (const QuoteCell& cell : row.of("available"))
-      counts_stock_ |= stock_of(row) > 1 ||
-                       has_word(quote_words(cell.column->text), "nodes servers instances gpus");
+      counts_stock_ |= stock_of(row) > 1 || has_word(quote_words(cell.column->text),
+                                                     "nodes servers instances machines vms gpus");
     rows_.push_back(std::move(row));
   }
 
@@ -361,11 +361,9 @@ class SheetReader {
     require_clear_stock(row, is_day_first_);
     if (counts_stock_ && size.fixed + size.most == 0 && stock_of(row) > 0) {
       // The stock counts the row's instances, unless its heading has a unit.
-      const std::string& heading = row.of("available").front().column->text;
-      const bool counts_nodes = heading_counts_nodes(heading);
-      const std::int64_t each = size.instance > 0 ? size.instance : counts_nodes ? node : 1;
-      size.most = stock_of(row) *
-                  (!counts_nodes && has_word(quote_words(heading), "gpu* card*") ? 1 : each);
+      const HeadingUnits units = units_of_heading(row, row.of("available").front());
+      const std::int64_t each = size.instance > 0 ? size.instance : units.nodes ? node : 1;
+      size.most = stock_of(row) * (units.gpus ? 1 : each);
     }
     if (size.fixed > 0) offer.numbers["gpus"] = static_cast<double>(size.fixed);
     if (size.most > 0) offer.numbers["max_gpus"] = static_cast<double>(size.most);

@@ -363,12 +363,15 @@ std::optional<QuotedCount> read_count(const std::string& text) {
   return count;
 }
 
-bool heading_counts_nodes(const std::string& heading) {
+HeadingUnits read_heading_units(const std::string& heading) {
   const QuoteWords words = quote_words(heading);
-  const auto end = std::ranges::find(words, "per");
-  const auto node = std::find_if(
-      words.begin(), end, [](const std::string& word) { return is_listed(word, kNodeWords); });
-  return node != end && (node + 1 == end || !is_listed(node[1], "size gpu*"));
+  HeadingUnits units;
+  for (std::size_t i = 0; i < words.size() && words[i] != "per"; ++i) {
+    const std::string next = i + 1 < words.size() ? words[i + 1] : "";
+    units.gpus |= is_listed(words[i], "gpu* card*") && !is_listed(next, kNodeWords);
+    units.nodes |= is_listed(words[i], kNodeWords) && next != "size";
+  }
+  return units;
 }
 
 std::optional<QuotedDate> read_quoted_date(const std::string& text, bool is_day_first,

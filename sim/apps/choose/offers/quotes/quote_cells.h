@@ -110,9 +110,12 @@ struct QuotedCount {
 /// Parses a count such as "8x", "256 (32 nodes)", "8 GPUs x 4 nodes", "64+" or "up to 512 GPUs".
 std::optional<QuotedCount> read_count(const std::string& text);
 
-/// Returns whether the numbers under a heading count nodes. They do under "Max nodes", but not
-/// under "GPUs per node" or "Max instance size".
-bool heading_counts_nodes(const std::string& heading);
+/// Which units a heading gives to the numbers under it. "Max GPUs per node" names only GPUs, "GPU
+/// nodes" only nodes, and "Max instance size" neither.
+struct HeadingUnits {
+  bool gpus = false, nodes = false;
+};
+HeadingUnits read_heading_units(const std::string& heading);
 
 using QuotedDate = std::chrono::sys_time<std::chrono::minutes>;
 

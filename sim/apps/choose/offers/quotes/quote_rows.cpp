@@ -212,6 +212,14 @@ QuotedGpu GpuFinder::find(const std::string& text, const QuoteRow& row) {
   return gpu;
 }
 
+HeadingUnits units_of_heading(const QuoteRow& row, const QuoteCell& cell) {
+  const HeadingUnits units = read_heading_units(cell.column->index ? cell.column->text : "");
+  if (units.gpus && units.nodes)
+    throw row.error(cell, R"(is under a heading that names both GPUs and nodes; rename it, as in )"
+                          R"("Max GPUs" or "Nodes available")");
+  return units;
+}
+
 QuotedSize size_of_row(const QuoteRow& row, const QuotedGpu& gpu, bool is_per_instance,
                        bool is_committed) {
   const std::int64_t largest = is_per_instance
@@ -232,9 +240,10 @@ QuotedSize size_of_row(const QuoteRow& row, const QuotedGpu& gpu, bool is_per_in
           !topology_of_instance(gpu.label).empty())
         continue;
       const QuotedCount count = count_in(row, cell);
+      const bool is_bare_limit = cell.column->field.ends_with("_gpus") && count.number > 0 &&
+                                 !has_word(quote_words(cell.text), "gpu* card*");
       const bool counts_nodes = count.counts_nodes || cell.column->field == "nodes" ||
-                                (cell.column->field.ends_with("_gpus") && cell.column->index &&
-                                 heading_counts_nodes(cell.column->text));
+                                (is_bare_limit && units_of_heading(row, cell).nodes);
       set(size.instance, count.gpus_per_node, cell);
       const std::int64_t node = size.instance > 0 ? size.instance : gpu.node_gpus;
       if (counts_nodes && size.instance == 0 && node > kMaxInstanceGpus)

@@ -67,6 +67,9 @@ struct QuotedSize {
   std::int64_t instance = 0, fixed = 0, least = 0, most = 0;
 };
 
+/// Returns the unit of a bare number in `cell`. Throws Error(kInput) if its heading names both.
+HeadingUnits units_of_heading(const QuoteRow& row, const QuoteCell& cell);
+
 /// A "gpu_count" of at most one node is an instance, unless it is a commitment at a price per GPU.
 QuotedSize size_of_row(const QuoteRow& row, const QuotedGpu& gpu, bool is_per_instance,
                        bool is_committed);
