@@ -224,8 +224,10 @@ std::size_t ClusterPlans::search(const std::string& topology, std::int64_t gpus,
   Visit& done = visit(topology, gpus);
   ClusterAnswer& answer = answers_[done.answer];
   if (!std::exchange(done.is_searched, true)) {
-    done.lacks_memory = improve(answer, {}, is_unlikely || answer.best) && !answer.best;
+    const bool has_valid_plan = improve(answer, {}, is_unlikely || answer.best);
     if (answer.own_plan) improve(answer, {*answer.own_plan});
+    done.lacks_memory = has_valid_plan && !answer.best;
+    if (answer.best) answer.refused.clear();
   }
   return done.answer;
 }

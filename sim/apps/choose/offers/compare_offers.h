@@ -43,7 +43,7 @@ struct ClusterAnswer {
   std::string topology;  ///< the cluster's name or file path, as in Offer::topology
   std::int64_t num_gpus = 0;
   std::optional<Scenario> scenario{};  ///< the workload on this cluster, without a plan
-  std::optional<FoundPlan> best{};     ///< the fastest plan, with its report
+  std::optional<FoundPlan> best{};     ///< the chosen plan, with its report
   std::string refused{};               ///< the reason why no plan was found
   std::string refused_for_buyer{};     ///< the same without flags, if `refused` has any
   /// The memory-saving settings that `best` needs in addition to `scenario`.

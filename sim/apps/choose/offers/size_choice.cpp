@@ -148,6 +148,7 @@ void SizeChoice::add_best(const OfferQuestion& question, OfferComparison& compar
 
 void SizeChoice::search_winner(const OfferQuestion& question, OfferComparison& comparison) {
   const PricedPlan best = best_choice_of(comparison);
+  if (std::max(best.lateness, best.overspending) > kClearSpeedup) return;  // No plan gains as much.
   const OfferQuestion asked = question_about({comparison.offers[best.offer]}, question);
   ClusterAnswer& known = comparison.answers[best.answer];
   std::vector<ClusterAnswer> answers;

@@ -44,6 +44,7 @@ class ResidentFloor {
   /// for the transformer layers of its pipeline stage. `layers` gives the stage's number of layers
   /// of each configuration, indexed like the `kinds` of parts_of().
   double bytes(const Plan& plan, std::span<const double> layers) const;
+  /// Returns the unsharded parameters of `layers`.
   double parameters(std::span<const double> layers) const;
 
  private:
@@ -78,9 +79,9 @@ class MemoryBounds {
   /// Returns a cheap lower bound that counts only the weights and optimizer state of the middle
   /// pipeline stage. It does not generate any program.
   double of_weights(const Plan& plan, const ModelCut& cut) const;
-  /// Returns a lower bound that includes activations. It is the maximum over three pipeline stages:
-  /// the first, the last, and the stage that holds the virtual stage with the most layers. If
-  /// `has_update` is true, the bound also includes all buffers that persist across steps.
+  /// Returns a lower bound and an estimate that include activations. They are the maximum over the
+  /// first and the last stage, and those with the most layers and parameters. If `has_update` is
+  /// true, they also include all buffers that persist across steps.
   MemoryBound of(const Plan& plan, const ModelPasses& passes, const ModelCut& cut, bool has_update);
   /// Returns a lower bound for a model composed of several components. The bound is the mean memory
   /// per pipeline stage with one microbatch in flight, since at least one stage needs that much.
