@@ -99,8 +99,9 @@ class SheetReader {
     }
     if (!rows_.empty()) fill_merged_cells(row, rows_.back());
     for (const QuoteCell& cell : row.of("available"))
-      counts_stock_ |= stock_of(row) > 1 || has_word(quote_words(cell.column->text),
-                                                     "nodes servers instances machines vms gpus");
+      counts_stock_ |=
+          stock_of(row) > 1 || has_word(quote_words(cell.column->text),
+                                        "nodes servers instances machines vms hosts gpus");
     rows_.push_back(std::move(row));
   }
 

@@ -21,7 +21,7 @@ constexpr EmbeddedFile kQuoteWords[] = {
 
 constexpr auto kQuotedTimes = time_words("s", "y");
 constexpr std::string_view kNodeWords =
-    "node nodes instance instances server servers machine* vm vms";
+    "node nodes instance instances server servers machine* vm vms host hosts";
 
 bool begins_with_digit(std::string_view word) { return word.find_first_of("0123456789") == 0; }
 
@@ -366,9 +366,12 @@ std::optional<QuotedCount> read_count(const std::string& text) {
 HeadingUnits read_heading_units(const std::string& heading) {
   const QuoteWords words = quote_words(heading);
   HeadingUnits units;
-  for (std::size_t i = 0; i < words.size() && words[i] != "per"; ++i) {
+  for (std::size_t i = 0; i < words.size(); ++i) {
+    const std::string previous = i > 0 ? words[i - 1] : "";
     const std::string next = i + 1 < words.size() ? words[i + 1] : "";
-    units.gpus |= is_listed(words[i], "gpu* card*") && !is_listed(next, kNodeWords);
+    if (previous == "per") continue;
+    units.gpus |= is_listed(words[i], "gpu* card*") &&
+                  (!is_listed(next, kNodeWords) || begins_with_digit(previous));
     units.nodes |= is_listed(words[i], kNodeWords) && next != "size";
   }
   return units;

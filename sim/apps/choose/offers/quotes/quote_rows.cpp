@@ -240,10 +240,12 @@ QuotedSize size_of_row(const QuoteRow& row, const QuotedGpu& gpu, bool is_per_in
           !topology_of_instance(gpu.label).empty())
         continue;
       const QuotedCount count = count_in(row, cell);
-      const bool is_bare_limit = cell.column->field.ends_with("_gpus") && count.number > 0 &&
-                                 !has_word(quote_words(cell.text), "gpu* card*");
-      const bool counts_nodes = count.counts_nodes || cell.column->field == "nodes" ||
-                                (is_bare_limit && units_of_heading(row, cell).nodes);
+      const std::string& name = cell.column->field;
+      const bool is_bare = count.number > 0 && !has_word(quote_words(cell.text), "gpu* card*");
+      const bool counts_nodes =
+          count.counts_nodes ||
+          (is_bare &&
+           (name == "nodes" || (name.ends_with("_gpus") && units_of_heading(row, cell).nodes)));
       set(size.instance, count.gpus_per_node, cell);
       const std::int64_t node = size.instance > 0 ? size.instance : gpu.node_gpus;
       if (counts_nodes && size.instance == 0 && node > kMaxInstanceGpus)
