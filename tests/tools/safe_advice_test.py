@@ -187,8 +187,9 @@ class Recommendations(unittest.TestCase):
         self.assertNotIn("Find a faster plan", screen(f"predict {job}"))
 
     def test_full_recomputation_with_a_larger_microbatch_can_be_the_safe_plan(self) -> None:
-        job = "predict --model qwen3-32b --gpus 64 --stack torchtitan --topology a100 --seq-len 4k"
+        job = "predict --model qwen3-32b --gpus 64 --stack torchtitan --topology a100 --seq-len 8k"
         self.assertLess(answer(job)["out_of_memory_chance"], 0.05)
+        self.assertGreater(answer(job, "--recompute", "by_operator")["out_of_memory_chance"], 0.05)
 
     def test_a_risky_default_for_fine_tuning_is_replaced(self) -> None:
         job = "predict --model qwen2.5-14b --topology h100 --gpus 4 --samples 10k"
