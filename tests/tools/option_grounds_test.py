@@ -28,7 +28,7 @@ IMPLIED = {"plan.dp": ("plan.zero_stage", 0), "plan.pp": ("plan.schedule", "one_
 # These fields follow from the cluster, or only assign layers to stages, as pipeline_layout does.
 NOT_OPTIONS = {"plan.dp", "plan.first_stage_layers", "plan.last_stage_layers",
                "plan.embedding_as_layer", "plan.loss_as_layer", "plan.stage_balance"}
-SYNONYMS = {"selective": "core_attn", "to_fit": "first"}
+SYNONYMS = {"selective": "core_attn", "to_fit": "first", "block": "first"}
 # Translates a stack's memory_options. One that is missing here fails the test.
 REMEDIES = {"zero": "plan.zero_stage=1", "fsdp": "plan.zero_stage=3", "tensor_parallel": "plan.tp",
             "pipeline_parallel": "plan.pp", "context_parallel": "plan.cp", "fused_loss": "training.loss=fused",
