@@ -192,6 +192,7 @@ TEST(PriceLists, ALimitCountsWhatItsHeadingNames) {
         std::tuple("Max nodes available", "4", 32), std::tuple("Max GPUs", "16", 16),
         std::tuple("Nodes available", "1", 8), std::tuple("Machines available", "1", 8),
         std::tuple("Available GPU hosts", "4", 32), std::tuple("Node count", "16", 128),
+        std::tuple("MaxNodes", "16", 128), std::tuple("Machine no", "17", 0),
         std::tuple("Nodes", "64 GPUs", 64), std::tuple("Max nodes", "64 GPUs", 64)}) {
     const std::string file =
         folder.write("q.csv", std::string("gpu,gpus_per_node,price_per_gpu_hour,") + heading +

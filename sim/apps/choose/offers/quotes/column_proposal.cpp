@@ -4,7 +4,6 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
-#include <cctype>
 #include <cmath>
 #include <filesystem>
 #include <map>
@@ -57,21 +56,6 @@ constexpr std::pair<std::string_view, bool (*)(const std::string&)> kCellTests[]
 
 constexpr std::string_view kGpuWords = "gpu gpus accelerator* card* chip*";
 constexpr std::string_view kPriceWords = "pric* cost rate rates amount $ usd";
-
-/// Like quote_words(), but also splits a heading such as "SpotPrice" or "GPUType".
-QuoteWords heading_words(const std::string& heading) {
-  const auto is_lower = [&](std::size_t i) {
-    return i < heading.size() && std::islower(static_cast<unsigned char>(heading[i])) != 0;
-  };
-  std::string spaced;
-  for (std::size_t i = 0; i < heading.size(); ++i) {
-    if (i > 0 && std::isupper(static_cast<unsigned char>(heading[i])) != 0 &&
-        (is_lower(i - 1) || (is_lower(i + 1) && is_lower(i + 2))))
-      spaced += ' ';
-    spaced += heading[i];
-  }
-  return quote_words(spaced);
-}
 
 /// Returns the name of the GPU within `text`, such as "a100 pcie 80GB", or "".
 std::string gpu_within(const std::string& text, const GpuCatalog& catalog) {

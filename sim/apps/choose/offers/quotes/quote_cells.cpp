@@ -1,6 +1,7 @@
 #include "sim/apps/choose/offers/quotes/quote_cells.h"
 
 #include <algorithm>
+#include <cctype>
 #include <cmath>
 #include <map>
 #include <utility>
@@ -363,8 +364,22 @@ std::optional<QuotedCount> read_count(const std::string& text) {
   return count;
 }
 
+QuoteWords heading_words(const std::string& heading) {
+  const auto is_lower = [&](std::size_t i) {
+    return i < heading.size() && std::islower(static_cast<unsigned char>(heading[i])) != 0;
+  };
+  std::string spaced;
+  for (std::size_t i = 0; i < heading.size(); ++i) {
+    if (i > 0 && std::isupper(static_cast<unsigned char>(heading[i])) != 0 &&
+        (is_lower(i - 1) || (is_lower(i + 1) && is_lower(i + 2))))
+      spaced += ' ';
+    spaced += heading[i];
+  }
+  return quote_words(spaced);
+}
+
 HeadingUnits read_heading_units(const std::string& heading) {
-  const QuoteWords words = quote_words(heading);
+  const QuoteWords words = heading_words(heading);
   HeadingUnits units;
   for (std::size_t i = 0; i < words.size(); ++i) {
     const std::string previous = i > 0 ? words[i - 1] : "";

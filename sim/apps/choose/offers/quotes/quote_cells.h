@@ -28,6 +28,9 @@ using QuoteWords = std::vector<std::string>;
 /// "$", "2.10", "per", "gpu" and "hr".
 QuoteWords quote_words(const std::string& text);
 
+/// Like quote_words(), but also splits a heading such as "SpotPrice" or "GPUType".
+QuoteWords heading_words(const std::string& heading);
+
 /// Returns whether any of `words` matches an entry of the space-separated `list`. An entry may
 /// contain `*` wildcards.
 bool has_word(const QuoteWords& words, std::string_view list);
