@@ -204,6 +204,23 @@ TEST(PriceLists, ALimitCountsWhatItsHeadingNames) {
   }
 }
 
+TEST(PriceLists, TheOrderOfWordsTellsACountOfNodesFromTheirSize) {
+  ScratchFolder folder;
+  const auto expect_field = [&](const std::string& field, const std::string& heading) {
+    const std::string columns =
+        proposal_for(folder.write("q.csv", "gpu,price_per_gpu_hour," + heading + "\nH100,2,4\n"));
+    EXPECT_TRUE(columns.contains("," + field + "=" + heading)) << columns;
+  };
+  for (const char* heading :
+       {"GPU node count", "GPU host count", "GPU server qty", "GPUNodeCount", "Num GPU node",
+        "Node count per cluster", "Number of instance", "No. of server", "Total number of node"})
+    expect_field("nodes", heading);
+  for (const char* heading : {"Node GPU count", "Host GPU count", "GPU count per host",
+                              "Number of GPUs per node", "Instance accelerator count"})
+    expect_field("gpus_per_node", heading);
+  expect_field("gpu_count", "Size of node");
+}
+
 TEST(PriceLists, AnAvailabilityOfRegionsIsNoStock) {
   ScratchFolder folder;
   const std::string file = folder.write("q.csv", "gpu,price,availability\nH100,2,Rest of world\n");

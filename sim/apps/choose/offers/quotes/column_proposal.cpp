@@ -52,7 +52,8 @@ bool is_amount_cell(const std::string& cell) {
 constexpr std::pair<std::string_view, bool (*)(const std::string&)> kCellTests[] = {
     {"date", is_date_cell},   {"count", is_count_cell},   {"flag", is_flag_cell},
     {"stock", is_stock_cell}, {"unit", is_unit_cell},     {"basis", is_basis_cell},
-    {"term", is_term_cell},   {"amount", is_amount_cell}, {"currency", is_currency_cell}};
+    {"term", is_term_cell},   {"amount", is_amount_cell}, {"currency", is_currency_cell},
+    {"nodes", is_count_cell}};
 
 constexpr std::string_view kGpuWords = "gpu gpus accelerator* card* chip*";
 constexpr std::string_view kPriceWords = "pric* cost rate rates amount $ usd";
@@ -236,6 +237,7 @@ class ColumnProposer {
                             [](const ProposedColumn& other) { return other.has("*cpu*"); }))
       return "";
     if (column.has("years months days") && column.words.size() == 1) return "term";
+    const HeadingUnits units = read_heading_units(column.heading);
     for (const std::vector<std::string>& rule : word_table("heading")) {
       const std::string &field = rule[0], &kind = rule[1];
       const auto lacks_kind = [&](const auto& test) {
@@ -244,7 +246,9 @@ class ColumnProposer {
       if ((!rule[2].empty() && !column.has(rule[2])) ||
           (!rule[3].empty() && !column.has(rule[3])) || column.has(rule[4]) ||
           std::ranges::any_of(kCellTests, lacks_kind) ||
-          (kind == "count" && !words_except(column.words, word_list("size")).empty()) ||
+          (is_listed(kind, "count nodes") &&
+           !words_except(column.words, word_list("size")).empty()) ||
+          (kind == "nodes" && (!units.nodes || units.gpus)) ||
           (field == "price" && !may_be_price(column)))
         continue;
       // A label may hold a term, but also other words, as "community" beside "spot".
