@@ -139,6 +139,16 @@ TEST(PlanBounds, DoNotChargeEveryLayerForTheAllGatherOfTheHead) {
   EXPECT_LE(plan.bound.step_time, plan.report.step_time);
 }
 
+// The backward pass gathers from ZeRO++'s secondary copy on its own stream, beside the reductions.
+TEST(PlanBounds, DoNotAddTheAllGathersOfTheSecondaryCopyToTheReductions) {
+  for (const std::string group : {"8", "64", "256"}) {
+    const Estimated plan =
+        estimated("llama3-70b", "dgx-b300",
+                  R"("dp": 512, "tp": 2, "zero_stage": 3, "secondary_group": )" + group, 512);
+    EXPECT_LE(plan.bound.step_time, plan.report.step_time) << group;
+  }
+}
+
 // In both plans, one microbatch's backward pass is far too short to hide the gradients.
 TEST(PlanBounds, EstimateTheGradientsThatNoPassHides) {
   for (const char* const replicas :

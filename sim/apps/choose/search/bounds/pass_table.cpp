@@ -148,7 +148,8 @@ class Reader {
 
   /// Appends to `found` the collectives of `kind` that every layer has in the block `id`. They are
   /// recognized by having the elements of one of the layer's reductions, or of one of its `shards`,
-  /// so call this after read().
+  /// so call this after read(). All-gathers count only on the stream of the reductions, because
+  /// those from ZeRO++'s secondary copy overlap with them.
   void read_like_reductions(BlockId id, CollectiveKind kind, std::span<const std::int64_t> shards,
                             std::vector<ChannelTransfer>& found) const {
     const auto elements = [](const Collective& of) { return of.size.value() / size_of(of.dtype); };
@@ -157,6 +158,7 @@ class Reader {
       for (const Op& op : program_.blocks[id].ops)
         if (const auto* const other = std::get_if<Collective>(&op.what);
             other && other->kind == kind && other->channel != Channel::kTensor &&
+            (kind != CollectiveKind::kAllGather || op.stream == Stream::kData) &&
             elements(*other) > 0 && elements(*reduction) % elements(*other) == 0 &&
             std::ranges::contains(shards, elements(*reduction) / elements(*other)) &&
             ++count == kLayers)
