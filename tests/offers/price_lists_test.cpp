@@ -211,12 +211,13 @@ TEST(PriceLists, TheOrderOfWordsTellsACountOfNodesFromTheirSize) {
         proposal_for(folder.write("q.csv", "gpu,price_per_gpu_hour," + heading + "\nH100,2,4\n"));
     EXPECT_TRUE(columns.contains("," + field + "=" + heading)) << columns;
   };
-  for (const char* heading :
-       {"GPU node count", "GPU host count", "GPU server qty", "GPUNodeCount", "Num GPU node",
-        "Node count per cluster", "Number of instance", "No. of server", "Total number of node"})
+  for (const char* heading : {"GPU node count", "GPU host count", "GPU server qty", "GPUNodeCount",
+                              "Num GPU node", "Node count per cluster", "Number of instance",
+                              "No. of server", "Total number of node", "Cluster size (node count)"})
     expect_field("nodes", heading);
   for (const char* heading : {"Node GPU count", "Host GPU count", "GPU count per host",
-                              "Number of GPUs per node", "Instance accelerator count"})
+                              "Number of GPUs per node", "Instance accelerator count",
+                              "Number of GPUs (node)", "Number of GPU (node)", "num_gpus_node"})
     expect_field("gpus_per_node", heading);
   expect_field("gpu_count", "Size of node");
 }
