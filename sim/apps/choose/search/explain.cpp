@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cmath>
 #include <functional>
+#include <ranges>
 
 #include "sim/apps/choose/advice/advice_report.h"
 #include "sim/apps/choose/search/rates.h"
@@ -10,6 +11,7 @@
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
 #include "sim/base/text/shown_unit.h"
+#include "sim/base/worker_pool.h"
 #include "sim/report/answer_parts.h"
 #include "sim/report/evidence_report.h"
 #include "sim/report/facts_report.h"
@@ -46,12 +48,11 @@ class ScaledStep {
         report_(report),
         busy_(report.facts->is_captured ? simulate_busy_time(scenario, job) : report.busy_time) {}
 
-  InputEffect effect_of(const Rate& rate) const {
+  Sensitivity effect_of(const Rate& rate) const {
     const double sigma = sigma_of_rates(rate.of, report_.regime, report_.evidence);
     const double end = exponential(kSigmasOf90Percent * sigma);
     const Seconds step = report_.expected_step_time;
-    InputEffect effect{.name = rate.name,
-                       .sigma = sigma,
+    Sensitivity effect{.sigma = sigma,
                        .fast = step,
                        .slow = step,
                        .simulated_fast = report_.step_time,
@@ -189,8 +190,16 @@ Explanation explain(const Scenario& scenario, const AdviceOptions& options) {
   explanation.step_time = explanation.report.expected_step_time;
   if (explanation.report.facts->is_captured) remove_allocations(job);
   const ScaledStep step(scenario, job, explanation.report);
-  for (const Rate& rate : rates_of(scenario)) {
-    const InputEffect effect = step.effect_of(rate);
+  const std::vector<Rate> varied = rates_of(scenario);
+  const std::vector<WorkResult> results = map_in_workers(varied.size(), [&](std::size_t i) {
+    const Sensitivity found = step.effect_of(varied[i]);
+    return std::string(reinterpret_cast<const char*>(&found), sizeof found);
+  });
+  for (const auto& [rate, result] : std::views::zip(varied, results)) {
+    // The work of a failed worker is repeated here, so that its error keeps its kind and location.
+    Sensitivity found = result.ok() ? Sensitivity{} : step.effect_of(rate);
+    if (result.ok()) result.bytes.copy(reinterpret_cast<char*>(&found), sizeof found);
+    const InputEffect effect{found, rate.name};
     if (!rate.part_of.empty()) {
       explanation.inputs.back().links.push_back(effect);
       continue;

@@ -14,8 +14,8 @@
 
 namespace stepcast {
 
-struct InputEffect {
-  std::string_view name;  ///< the name of the varied parameter, such as "matrix products"
+/// How the step time depends on one speed parameter. Workers return it as bytes.
+struct Sensitivity {
   /// The elasticity of the step time T with respect to this speed parameter x:
   ///
   ///   (ln T(1.1 x) - ln T(x / 1.1)) / (2 ln 1.1)
@@ -31,6 +31,10 @@ struct InputEffect {
   /// The factor by which the parameter was scaled to obtain the step time `slow`.
   double slowest_rate = 1;
   double gain = 0;  ///< relative step-time change if the parameter is 10 % higher
+};
+
+struct InputEffect : Sensitivity {
+  std::string_view name;  ///< the name of the varied parameter, such as "matrix products"
   /// If this parameter is a bandwidth that applies to several types of network links, holds one
   /// entry per type: the effect on the step time of scaling only that type's bandwidth.
   std::vector<InputEffect> links = {};
@@ -49,7 +53,7 @@ struct Explanation {
 };
 
 /// Returns the sensitivity of the scenario's step time to each throughput, bandwidth and latency.
-/// Throws the errors of predict().
+/// Simulates in worker processes (map_in_workers()). Throws the errors of predict().
 Explanation explain(const Scenario& scenario, const AdviceOptions& options = {});
 
 /// A row of the table that shows the sensitivity of the step time to each throughput, bandwidth and
