@@ -258,9 +258,12 @@ std::span<const NetworkPart> shipped_parts() {
 
 std::vector<const NetworkPart*> parts_of_type(const NetworkHardware& hardware, PartType type) {
   std::vector<const NetworkPart*> parts, shipped;
-  for (const NetworkPart& part : shipped_parts())
-    if (const NetworkPart* const used = find_part(hardware, part.name); used->type == type)
-      shipped.push_back(used);
+  for (const std::span<const NetworkPart> some : {shipped_network_parts(), shipped_servers()})
+    for (const NetworkPart& part : some) {
+      const NetworkPart* const own = find_named(hardware.parts, part.name);
+      if (const NetworkPart* const used = own ? own : &part; used->type == type)
+        shipped.push_back(used);
+    }
   // Put the user's new parts before the built-in parts. A built-in part whose price the user has
   // overridden keeps its position, so that changing a price does not change which part is chosen.
   for (const NetworkPart& part : hardware.parts)
