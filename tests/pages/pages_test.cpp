@@ -164,19 +164,14 @@ TEST(Pages, SharesAreOfTheGpuAndOfTheWholeRun) {
 
 TEST(Pages, ATornadoEndsWhereTheTableSays) {
   const Scenario scenario = load_scenario("live-tiny-dp2", kLibrary);
-  const Explanation explanation{.step_time = Seconds(2),
-                                .inputs = {{.name = "matrix products",
-                                            .elasticity = -0.8,
-                                            .sigma = 0.1,
-                                            .fast = Seconds(1),
-                                            .slow = Seconds(4)},
-                                           {.name = "attention",
-                                            .elasticity = -0.1,
-                                            .sigma = 0.1,
-                                            .fast = Seconds(2),
-                                            .slow = Seconds(2.5)}},
-                                .other = -0.1,
-                                .report = predict(scenario).report};
+  const Explanation explanation{
+      .step_time = Seconds(2),
+      .inputs = {{{.elasticity = -0.8, .sigma = 0.1, .fast = Seconds(1), .slow = Seconds(4)},
+                  "matrix products"},
+                 {{.elasticity = -0.1, .sigma = 0.1, .fast = Seconds(2), .slow = Seconds(2.5)},
+                  "attention"}},
+      .other = -0.1,
+      .report = predict(scenario).report};
   const pugi::xml_document page = parsed(explain_page(
       document_of(explanation_answer(scenario, explanation), Detail::kPage), explanation));
   const auto bars = page.select_nodes("//svg/rect");
