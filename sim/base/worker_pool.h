@@ -9,6 +9,8 @@
 #include <type_traits>
 #include <vector>
 
+#include "sim/base/error.h"
+
 namespace stepcast {
 
 /// What became of one piece of work.
@@ -22,6 +24,7 @@ struct WorkResult {
   template <typename Value>
   requires std::is_trivially_copyable_v<Value> Value as()
   const {
+    STEPCAST_CHECK(bytes.size() >= sizeof(Value), "a worker's answer is too short");
     Value value{};
     bytes.copy(reinterpret_cast<char*>(&value), sizeof value);
     return value;
