@@ -5,7 +5,9 @@
 #include <map>
 #include <optional>
 #include <set>
+#include <span>
 #include <string_view>
+#include <unordered_map>
 #include <utility>
 
 #include "sim/base/quantity_text.h"
@@ -332,22 +334,37 @@ PeakMemory peak_of(const AllocationLog& log) {
   return peak;
 }
 
+/// The allocations and frees of one block of a program.
+struct BlockChanges {
+  std::uint64_t of_hash = 0;  ///< what the block adds to a hash of the live buffers
+  std::vector<std::pair<bool, BufferId>> large;  ///< whether it allocates, and the buffer
+};
+
+BlockChanges changes_of(const Program& program, const Block& block) {
+  BlockChanges changes;
+  for (const Op& op : block.ops) {
+    const auto [count, id] = allocation_change(op);
+    if (count == 0) continue;
+    const std::uint64_t scattered = (id + std::uint64_t{1}) * 0x9e3779b97f4a7c15;
+    changes.of_hash += static_cast<std::uint64_t>(count) * (scattered ^ (scattered >> 29));
+    // Small blocks have separate pools, which hold a negligible share of the memory.
+    const Buffer& buffer = program.buffers[id];
+    if (buffer.takes_memory && !buffer.on_host && buffer.size > Bytes(kLargestSmallBlock))
+      changes.large.emplace_back(count > 0, id);
+  }
+  return changes;
+}
+
 /// Returns the blocks that `program` calls, without the repetitions of its steady state: from each
 /// call, it skips to the last call of the same block that finds the same buffers alive.
-std::vector<BlockId> without_repetitions(const Program& program) {
-  std::vector<std::uint64_t> changes(program.blocks.size());  // to a hash of the live buffers
-  for (BlockId block = 0; block < changes.size(); ++block)
-    for (const Op& op : program.blocks[block].ops)
-      if (const auto [count, id] = allocation_change(op); count != 0) {
-        const std::uint64_t scattered = (id + std::uint64_t{1}) * 0x9e3779b97f4a7c15;
-        changes[block] += static_cast<std::uint64_t>(count) * (scattered ^ (scattered >> 29));
-      }
-  std::map<std::pair<BlockId, std::uint64_t>, std::size_t> last_of_state;
+std::vector<BlockId> without_repetitions(const Program& program,
+                                         std::span<const BlockChanges> changes) {
+  std::unordered_map<std::uint64_t, std::size_t> last_of_state;
   std::vector<const std::size_t*> last;
   std::uint64_t live = 0;
   for (const Call& call : program.calls) {
-    last.push_back(&(last_of_state[{call.block, live}] = last.size()));
-    live += changes[call.block];
+    last.push_back(&(last_of_state[live + call.block] = last.size()));
+    live += changes[call.block].of_hash;
   }
   std::vector<BlockId> blocks;
   for (std::size_t i = 0; i < last.size(); i = *last[i] + 1)
@@ -358,20 +375,17 @@ std::vector<BlockId> without_repetitions(const Program& program) {
 }  // namespace
 
 ReplayedMemory replay_allocator(const Program& program, bool has_expandable_segments) {
+  std::vector<BlockChanges> changes;
+  for (const Block& block : program.blocks) changes.push_back(changes_of(program, block));
   std::vector<BlockPool> pools(kNumPools, BlockPool(false, has_expandable_segments));
   // The blocks of each buffer's instances, which are freed in the order of their allocation.
   std::vector<std::vector<BlockPool::Handle>> live(program.buffers.size());
   ReplayedMemory memory;
-  for (const BlockId block : without_repetitions(program))
-    for (const Op& op : program.blocks[block].ops) {
-      const auto [count, id] = allocation_change(op);
-      if (count == 0) continue;
+  for (const BlockId block : without_repetitions(program, changes))
+    for (const auto& [allocates, id] : changes[block].large) {
       const Buffer& buffer = program.buffers[id];
-      // Small blocks have pools of their own, which hold a negligible share of the memory.
-      if (!buffer.takes_memory || buffer.on_host || buffer.size <= Bytes(kLargestSmallBlock))
-        continue;
       BlockPool& pool = pools[buffer.pool == Pool::kHole ? 0 : static_cast<int>(buffer.pool)];
-      if (count > 0) {
+      if (allocates) {
         live[id].push_back(pool.take(rounded_up(buffer.size.value(), kSmallestBlock)));
         Bytes needed{0};
         for (const BlockPool& each : pools) needed += Bytes(each.reserved() - each.releasable());
