@@ -1,6 +1,7 @@
 #include "sim/engine/compile.h"
 
 #include <algorithm>
+#include <ranges>
 
 namespace stepcast {
 namespace {
@@ -103,6 +104,7 @@ class Compiler {
   }
 
   Script run() {
+    script_.isolated = find_isolated_runs(program_, index_, costs_, timing_, overlap_);
     for (BlockId block = 0; block < program_.blocks.size(); ++block) compile_block(block);
     return std::move(script_);
   }
@@ -121,7 +123,7 @@ class Compiler {
   }
 
   void compile_block(BlockId block);
-  void add_op(const Op& op, std::uint32_t position);
+  void add_op(const Op& op, std::uint32_t position, IsolatedRun* begins);
   bool is_implied(const Op& op, EventId event) const;
   bool is_internal(const Op& op, EventId event) const;
   Row add_waits(const Op& op, std::uint32_t position);
@@ -135,7 +137,8 @@ class Compiler {
   void close_map(std::uint32_t lane);
   void close_all();
   void pack_maps();
-  double duration_of(const Op& op, const OpCost& cost) const;
+  void begin_isolated(const Op& op, IsolatedRun& run);
+  void end_isolated(IsolatedRun& run);
 
   std::uint32_t lane_of(Stream stream) const { return lane_of_[static_cast<int>(stream)]; }
   std::uint8_t place_of(Stream stream) const { return place_of_[static_cast<int>(stream)]; }
@@ -164,6 +167,7 @@ class Compiler {
   double cpu_ = 0;                              // since the CPU entered the segment
   std::vector<OpenMap> open_;                   // by lane
   std::vector<std::vector<ScriptStep>> steps_;  // by lane
+  std::size_t sealed_steps_ = 0;  // of the first lane, up to the end of the last isolated run
   std::vector<LatestSignal<kColumns>> latest_;  // by event
   std::vector<EventId> signalled_;              // those that are valid
   /// A closed map, whose rows and signals are the next ones in `draft_ends_` and `draft_signals_`.
@@ -193,9 +197,13 @@ void Compiler<kColumns>::compile_block(BlockId block) {
     is_external_[last.signal] = true;
 
   const std::vector<Op>& ops = program_.blocks[block].ops;
-  for (std::uint32_t position = 0; position < ops.size(); ++position) {
+  const auto runs = std::ranges::equal_range(script_.isolated, block, {}, &IsolatedRun::block);
+  sealed_steps_ = 0;
+  for (auto run = runs.begin(); const auto& [number, op] : std::views::enumerate(ops)) {
+    const auto position = static_cast<std::uint32_t>(number);
     cpu_ += costs_.at(block_, position).issue;
-    add_op(ops[position], position);
+    add_op(op, position, run != runs.end() && run->first == position ? &*run : nullptr);
+    if (run != runs.end() && run->last == position) end_isolated(*run++);
   }
   close_all();
   pack_maps();
@@ -205,12 +213,36 @@ void Compiler<kColumns>::compile_block(BlockId block) {
     script_.steps.insert(script_.steps.end(), steps_[lane].begin(), steps_[lane].end());
     script_.lanes[lane].blocks.push_back({begin, static_cast<std::uint32_t>(script_.steps.size())});
   }
+  for (IsolatedRun& run : runs)
+    for (IsolatedRun::Replaced& steps : run.replaced)
+      for (std::uint32_t* const step : {&steps.begin, &steps.end})
+        *step += script_.lanes[steps.lane].blocks.back().begin;
+}
+
+/// The run's first op has passed its gates.
+template <int kColumns>
+void Compiler<kColumns>::begin_isolated(const Op& op, IsolatedRun& run) {
+  add_step(0, StepKind::kIsolated, op.stream, run.first,
+           static_cast<std::uint32_t>(&run - script_.isolated.data()));
+  for (std::uint32_t lane = 0; lane < steps_.size(); ++lane)
+    run.replaced.push_back({lane, static_cast<std::uint32_t>(steps_[lane].size())});
 }
 
 template <int kColumns>
-void Compiler<kColumns>::add_op(const Op& op, std::uint32_t position) {
+void Compiler<kColumns>::end_isolated(IsolatedRun& run) {
+  close_all();
+  for (IsolatedRun::Replaced& steps : run.replaced)
+    steps.end = static_cast<std::uint32_t>(steps_[steps.lane].size());
+  std::erase_if(run.replaced, [](const auto& steps) { return steps.begin == steps.end; });
+  sealed_steps_ = steps_.front().size();
+}
+
+template <int kColumns>
+void Compiler<kColumns>::add_op(const Op& op, std::uint32_t position, IsolatedRun* begins) {
   if (orders_streams(op)) {
+    if (begins) close_all();
     const Row start = add_waits(op, position);
+    if (begins) begin_isolated(op, *begins);
     if (is_transfer(op, timing_))
       add_transfer(op, position);
     else if (is_step(op, position))
@@ -272,13 +304,6 @@ typename Compiler<kColumns>::Row Compiler<kColumns>::add_waits(const Op& op,
 }
 
 template <int kColumns>
-double Compiler<kColumns>::duration_of(const Op& op, const OpCost& cost) const {
-  if (std::holds_alternative<Compute>(op.what)) return cost.duration * timing_.slowdown;
-  const auto channel = channel_of(op.what);
-  return channel ? timing_.local_time(*channel, cost.transfer) : cost.duration;
-}
-
-template <int kColumns>
 void Compiler<kColumns>::add_local(const Op& op, std::uint32_t position, const Row& awaited) {
   const std::uint32_t lane = lane_of(op.stream);
   OpenMap& map = open_[lane];
@@ -291,7 +316,7 @@ void Compiler<kColumns>::add_local(const Op& op, std::uint32_t position, const R
     map.joint = true;
     for (int i = 0; i < kGroup; ++i) end[kGroup + i] = end[i];
   }
-  const double duration = duration_of(op, costs_.at(block_, position));
+  const double duration = timing_.duration_of(op, costs_.at(block_, position));
   for (double& entry : end) entry += duration;
   if (op.signals != kNone) {
     signalled_.push_back(op.signals);
@@ -328,7 +353,7 @@ void Compiler<kColumns>::add_kernel(const Op& op, std::uint32_t position) {
   else
     add_step(lane, StepKind::kKernels, op.stream, position,
              static_cast<std::uint32_t>(script_.kernels.size()));
-  script_.kernels.push_back({.work = duration_of(op, cost),
+  script_.kernels.push_back({.work = timing_.duration_of(op, cost),
                              .memory_bound = cost.memory_bound,
                              .issue = cpu_,
                              .signal = index_.block(block_).ops[position].signal});
@@ -339,8 +364,9 @@ void Compiler<kColumns>::add_kernel(const Op& op, std::uint32_t position) {
 template <int kColumns>
 bool Compiler<kColumns>::extends_step(const Op& kernel) const {
   const std::vector<ScriptStep>& steps = steps_[lane_of(kernel.stream)];
-  return options_.macros && !steps.empty() && steps.back().kind == StepKind::kKernels &&
-         steps.back().segment == segment_ && script_.kernels.back().signal == kNone &&
+  return options_.macros && steps.size() > sealed_steps_ &&
+         steps.back().kind == StepKind::kKernels && steps.back().segment == segment_ &&
+         script_.kernels.back().signal == kNone &&
          script_.kernels.size() - steps.back().argument < kMostKernelsPerStep;
 }
 

@@ -14,6 +14,7 @@
 #include <optional>
 #include <vector>
 
+#include "sim/engine/isolated_runs.h"
 #include "sim/engine/op_costs.h"
 #include "sim/engine/overlap.h"
 #include "sim/engine/program_index.h"
@@ -29,6 +30,14 @@ enum class Lanes : std::uint8_t {
 
 inline constexpr double kNever = -std::numeric_limits<double>::infinity();
 
+/// A channel that is private to a rank class (isolated_runs.h), but not local.
+struct PrivateChannel {
+  Channel channel{};
+  ChannelSet rivals = kNoChannels;  ///< includes itself, unless its times have a closed form
+  std::vector<double> times = {};   ///< seconds without rivals, by transfer index
+  bool operator==(const PrivateChannel&) const = default;
+};
+
 /// What a rank class adds to its program. Classes with equal ones have equal scripts.
 struct RankTiming {
   double slowdown = 1;  ///< of kernels
@@ -37,12 +46,19 @@ struct RankTiming {
   std::array<std::vector<double>, kMaxChannels> local_times;
   /// A channel with local times whose other members are other rank classes (rank_walk.h).
   std::optional<Channel> joint = {};
+  std::vector<PrivateChannel> private_channels = {};
 
   bool is_local(Channel channel) const {
     return !local_times[static_cast<std::size_t>(channel)].empty();
   }
   double local_time(Channel channel, std::uint32_t transfer) const {
     return local_times[static_cast<std::size_t>(channel)][transfer];
+  }
+  /// Returns the seconds of an op that is no transfer, or one of a local channel.
+  double duration_of(const Op& op, const OpCost& cost) const {
+    if (std::holds_alternative<Compute>(op.what)) return cost.duration * slowdown;
+    const auto channel = channel_of(op.what);
+    return channel ? local_time(*channel, cost.transfer) : cost.duration;
   }
   bool operator==(const RankTiming&) const = default;
 };
@@ -60,6 +76,7 @@ enum class StepKind : std::uint8_t {
   kTransfer,     ///< with other rank classes: `argument` indexes Script::transfers
   kKernels,      ///< that transfers may slow down: `argument` indexes the first in Script::kernels
   kHostMark,     ///< the CPU waits for the stream here
+  kIsolated,     ///< may replace the steps that follow: `argument` indexes Script::isolated
 };
 
 struct ScriptStep {
@@ -117,6 +134,7 @@ struct Script {
   std::vector<std::uint32_t> exports;  ///< signal numbers of the block
   std::vector<TransferStep> transfers;
   std::vector<KernelStep> kernels;
+  std::vector<IsolatedRun> isolated;
 };
 
 /// `overlap` names the kernels that are steps of their own; `timing` must not call its channels

@@ -15,6 +15,7 @@
 #include "sim/engine/meetings.h"
 #include "sim/engine/message/job_messages.h"
 #include "sim/engine/message/job_traffic.h"
+#include "sim/engine/private_channels.h"
 #include "sim/engine/processors.h"
 #include "sim/engine/rank_walk.h"
 
@@ -46,7 +47,11 @@ class JobRun {
     share_processors();
     for (std::uint32_t model = 0; model < costs.models().size(); ++model) cost_with(model);
     find_overlaps();
+    meetings_.make_room(count_meetings());
     if (choices.joint_maps && !with_account_) find_joint_groups();
+    if (choices.closed_forms && macros_ && choices.compile.lanes == Lanes::kJoined && !messages_ &&
+        joint_inputs_.empty() && prepared.options.processor.empty())
+      private_channels_.emplace(prepared, plans_, capacities_);
     solver_.reset(capacities_);
     compile_ranks(choices.compile);
   }
@@ -87,6 +92,19 @@ class JobRun {
   }
   ProgramCosts costs_of(std::uint32_t program) const {
     return {op_costs_[costs_.model_of(program)].distinct, prepared_.ops.of_program(program)};
+  }
+
+  /// Returns the number of transfers of each channel class. It is 0 if no rank class posts them.
+  std::vector<std::uint32_t> count_meetings() const {
+    std::vector<std::uint32_t> counts;
+    for (const ChannelClass& channel : folded_.classes()) {
+      std::uint32_t& count = counts.emplace_back();
+      for (const auto& [rank_class, port] : channel.participants)
+        if (const std::uint32_t of = program_of(rank_class);
+            !channel.is_local() || contains(overlaps_[of].channels, port))
+          count = std::max(count, calls_of(of).uses(port));
+    }
+    return counts;
   }
 
   /// A model is asked for the kernels of its own programs only: it may not know the others.
@@ -205,7 +223,9 @@ class JobRun {
     is_ready_.assign(count, true);
     for (std::uint32_t id = 0; id < count; ++id) {
       const std::uint32_t of = program_of(id);
-      scripted_.push_back(&script_for(of, timing_of(id), options));
+      RankTiming timing = timing_of(id);
+      if (private_channels_) timing.private_channels = private_channels_->of(id, timing);
+      scripted_.push_back(&script_for(of, std::move(timing), options));
       walks_.emplace_back(id, program(of), calls_of(of), scripted_.back()->script, folded_,
                           meetings_, kernel_clock(id), start_of(id), joint_[id].inputs, cut_of(of));
     }
@@ -407,6 +427,7 @@ class JobRun {
   std::vector<double> capacities_;       // of the solver's links
   std::optional<JobMessages> messages_;  // with Fidelity::kMessage; reports the progress itself
   std::optional<Processors> processors_;
+  std::optional<PrivateChannels> private_channels_;  // set if runs may be isolated
   struct Joint {
     std::optional<Channel> channel;
     JointInputs* inputs = nullptr;

@@ -68,6 +68,9 @@ class TransfersBeside {
       }
     }
 
+    /// Must be called after a transfer has been added.
+    void forget_rates() { until_ = 0; }
+
    private:
     void find_rates(double time);
 

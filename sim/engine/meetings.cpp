@@ -17,12 +17,11 @@ bool has_passed(double date, double now) { return date < now - kClockTolerance *
 
 Meetings::Meetings(const FoldedChannels& channels, ChannelPlans& plans, FlowSolver& solver,
                    Listener listener)
-    : channels_(channels),
-      plans_(plans),
-      solver_(solver),
-      listener_(std::move(listener)),
-      first_(channels.classes().size(), kNone) {
-  meetings_.reserve(channels.num_uses());
+    : channels_(channels), plans_(plans), solver_(solver), listener_(std::move(listener)) {}
+
+void Meetings::make_room(std::span<const std::uint32_t> counts) {
+  for (const std::uint32_t count : counts) first_.push_back(first_.back() + count);
+  meetings_.resize(first_.back());
 }
 
 FlowSolver::Callback Meetings::finisher(std::uint32_t channel_class, MeetingId id) {
@@ -37,12 +36,9 @@ void Meetings::start_flow(std::uint32_t channel_class, MeetingId id) {
 Meetings::MeetingId Meetings::post(std::uint32_t channel_class, std::uint32_t ordinal,
                                    std::uint32_t transfer, double time, bool receives_eagerly) {
   const ChannelClass& channel = channels_.classes()[channel_class];
-  STEPCAST_CHECK(ordinal < channel.uses, "a channel has fewer transfers than a participant posts");
-  if (first_[channel_class] == kNone) {
-    first_[channel_class] = static_cast<MeetingId>(meetings_.size());
-    meetings_.resize(meetings_.size() + channel.uses);
-  }
   const MeetingId id = id_of(channel_class, ordinal);
+  STEPCAST_CHECK(id < first_[channel_class + 1],
+                 "a channel has fewer transfers than a participant posts");
   if (receives_eagerly) return id;
   Meeting& meeting = meetings_[id];
   if (meeting.missing == kNone)

@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <functional>
 #include <limits>
+#include <span>
 #include <vector>
 
 #include "sim/engine/channel_plans.h"
@@ -43,6 +44,8 @@ class Meetings {
 
   Meetings(const FoldedChannels& channels, ChannelPlans& plans, FlowSolver& solver,
            Listener listener);
+  /// Must be called once, with the number of transfers that each channel class will have.
+  void make_room(std::span<const std::uint32_t> counts);
   /// Replaces the one coupled flow per transfer (Fidelity::kMessage).
   void set_carrier(Carrier carrier) { carrier_ = std::move(carrier); }
 
@@ -54,8 +57,12 @@ class Meetings {
   /// message does not wait for its receiver. Throws PostedTooLate.
   MeetingId post(std::uint32_t channel_class, std::uint32_t ordinal, std::uint32_t transfer,
                  double time, bool receives_eagerly);
+  /// Stores a transfer that its only participant has timed (isolated_runs.h).
+  MeetingId record(std::uint32_t channel_class, std::uint32_t ordinal, const Meeting& meeting) {
+    meetings_[id_of(channel_class, ordinal)] = meeting;
+    return id_of(channel_class, ordinal);
+  }
   const Meeting& meeting(MeetingId id) const { return meetings_[id]; }
-  /// Some transfer of the channel must have been posted.
   MeetingId id_of(std::uint32_t channel_class, std::uint32_t ordinal) const {
     return first_[channel_class] + ordinal;
   }
@@ -71,10 +78,8 @@ class Meetings {
   FlowSolver& solver_;
   Listener listener_;
   Carrier carrier_;
-  // A channel gets its meetings at its first post, since most transfers are local and need none.
-  // They never move.
   std::vector<Meeting> meetings_;
-  std::vector<MeetingId> first_;  // by channel class
+  std::vector<MeetingId> first_{0};  // by channel class, and one more at the end
   bool in_order_ = false;
 };
 

@@ -93,7 +93,7 @@ std::uint64_t RankWalk::advance(bool only_clock) {
         lane.step ? std::exchange(lane.step, nullptr) : steps + blocks[call->block].begin;
     const ScriptStep* const end = steps + blocks[call->block].end;
     for (const ScriptStep* step = first; step != end; ++step, ++taken)
-      if (const double* const awaited = take(lane, *step)) {
+      if (const double* const awaited = take(lane, step)) {
         lane.step = step;
         lane.awaited = awaited;
         return taken;
@@ -104,7 +104,8 @@ std::uint64_t RankWalk::advance(bool only_clock) {
   return taken;
 }
 
-[[gnu::always_inline]] inline const double* RankWalk::take(Lane& lane, const ScriptStep& step) {
+[[gnu::always_inline]] inline const double* RankWalk::take(Lane& lane, const ScriptStep*& current) {
+  const ScriptStep& step = *current;
   const double& cpu = entered_[lane.call->first_segment + step.segment];
   if (cpu <= kUnknown) return &cpu;
   switch (step.kind) {
@@ -129,6 +130,8 @@ std::uint64_t RankWalk::advance(bool only_clock) {
       cpu_ = std::max(cpu_, lane.free[step.stream]);
       run_cpu();
       return nullptr;
+    case StepKind::kIsolated:
+      return run_isolated(lane, current, cpu);
   }
   return &kNeverKnown;
 }
@@ -197,6 +200,8 @@ const double* RankWalk::apply_jointly(Lane& lane, const ScriptStep& step, double
                                  transfer.transfer, lane.posted_at, transfer.receives_eagerly);
     if (contains(clock_.channels, transfer.channel))
       beside_.add(lane.posted, row_of(program_, transfer.channel));
+    if (isolated_ && contains(isolated_->rivals, transfer.channel))
+      posted_rivals_.push_back(lane.posted);
     pace_changed_ = kAlwaysKnown;
   }
   const double& ended = meetings_.meeting(lane.posted).end;
@@ -226,10 +231,109 @@ const double* RankWalk::apply_jointly(Lane& lane, const ScriptStep& step, double
   if (kernel != first + lane.kernel) lane.free[step.stream] = kernel_ends_.back();
   lane.kernel = static_cast<std::uint32_t>(kernel - first);
   while (!kernel->is_last) end = end_of(*++kernel);
-  if (end != lane.called_at) clock_.network.set_timer(clock_.timer, end);
-  lane.called_at = end;
+  return wait_for_clock(lane, end);
+}
+
+inline const double* RankWalk::wait_for_clock(Lane& lane, double date) {
+  if (std::exchange(lane.called_at, date) != date) clock_.network.set_timer(clock_.timer, date);
   pace_changed_ = kUnknown;
   return &pace_changed_;
+}
+
+/// When the run has ended, `step` is the last one that it has replaced.
+const double* RankWalk::run_isolated(Lane& lane, const ScriptStep*& step, double cpu) {
+  const IsolatedRun& run = script_.isolated[step->argument];
+  const double now = clock_.network.now();
+  if (!isolated_) {
+    const double begin = std::max(lane.free[step->stream], cpu + run.ops.front().issue);
+    if (has_passed(begin, now)) return nullptr;
+    if (begin <= now) lane.called_at = kUnknown;  // The timer may have fired for this date.
+    if (begin > now || may_have_released_) return wait_for_clock(lane, begin);
+    if (!can_isolate(run)) return nullptr;
+    isolated_ = &run;
+    progress_.op = run.ops.data();
+    least_end_ = begin + run.least_duration;
+    for (const IsolatedRun::Replaced& steps : run.replaced) {
+      Lane& member = lanes_[steps.lane];
+      member.awaited = &kNeverKnown;
+      for (const double* free = member.free;
+           const Stream stream : script_.lanes[steps.lane].streams)
+        progress_.free[static_cast<std::size_t>(stream)] = *free++;
+    }
+  }
+  if (now < least_end_) return wait_for_clock(lane, least_end_);
+  if (const double end = time_run(cpu, false, progress_, beside_); end <= now) {
+    end_isolated(end);
+    step = &script_.steps[run.replaced.front().end - 1];
+    return nullptr;
+  }
+  RunProgress ahead = progress_;
+  TransfersBeside beside = beside_;
+  return wait_for_clock(lane, time_run(cpu, true, ahead, beside));
+}
+
+/// Returns whether the other lanes of the run wait for it to begin, and no rival is posted.
+bool RankWalk::can_isolate(const IsolatedRun& run) const {
+  for (const IsolatedRun::Replaced& steps : std::span(run.replaced).subspan(1))
+    if (const Lane& lane = lanes_[steps.lane];
+        lane.call != lanes_.front().call || lane.step != &script_.steps[steps.begin])
+      return false;
+  return std::ranges::none_of(lanes_, [&](const Lane& lane) {
+    return lane.posted != kNone &&
+           contains(run.rivals, script_.transfers[lane.step->argument].channel);
+  });
+}
+
+/// Times the isolated run up to its last kernel or, unless it `is_estimate`, up to the first one
+/// whose end the clock has not reached. Returns the end of that kernel, at which `progress` stays.
+[[gnu::flatten]] double RankWalk::time_run(double cpu, bool is_estimate, RunProgress& progress,
+                                           TransfersBeside& beside) {
+  const CallIndex& call = *lanes_.front().call;
+  double* const slots = slots_.data() + call.first_signal;
+  const double until = is_estimate ? -kNever : clock_.network.now();
+  TransfersBeside::Pace pace(beside, clock_.rates);
+  for (const IsolatedOp* const last = &isolated_->ops.back();; ++progress.op) {
+    const IsolatedOp& op = *progress.op;
+    double& free = progress.free[static_cast<std::size_t>(op.stream)];
+    double begin = std::max(cpu + op.issue, free);
+    for (const std::uint32_t signal : op.waits)
+      if (signal != kNone) begin = std::max(begin, slots[signal]);
+    const bool is_paced = op.kind == IsolatedOp::Kind::kPacedKernel;
+    const double end =
+        is_paced ? pace.end_of(begin, op.duration, op.memory_bound) : begin + op.duration;
+    if (&op == last || (op.stream == Stream::kCompute && end > until)) return end;
+    if (is_paced && !is_estimate) kernel_ends_.push_back(+end);
+    if (op.signal != kNone) slots[op.signal] = end;
+    free = end;
+    if (op.kind != IsolatedOp::Kind::kMeeting) continue;
+    const Meetings::MeetingId id = meetings_.record(
+        channels_.at(rank_class_, op.channel), index_.earlier_uses(call, op.place) + op.ordinal,
+        {.start = begin, .end = end, .missing = 0, .transfer = op.transfer});
+    if (!contains(clock_.channels, op.channel)) continue;
+    beside.forget_before(progress.free.front());
+    beside.add(id, row_of(program_, op.channel));
+    pace.forget_rates();
+  }
+}
+
+void RankWalk::end_isolated(double end) {
+  const IsolatedRun& run = *std::exchange(isolated_, nullptr);
+  for (const Meetings::MeetingId id : std::exchange(posted_rivals_, {}))
+    if (const Meeting& rival = meetings_.meeting(id);
+        rival.missing == 0 && has_passed(rival.start, end))
+      throw PostedTooLate{};
+  const IsolatedOp& last = run.ops.back();
+  progress_.free.front() = end;
+  if (last.kind == IsolatedOp::Kind::kPacedKernel) kernel_ends_.push_back(end);
+  if (last.signal != kNone) slots_[lanes_.front().call->first_signal + last.signal] = end;
+  for (const IsolatedRun::Replaced& steps : run.replaced) {
+    Lane& lane = lanes_[steps.lane];
+    for (double* free = lane.free; const Stream stream : script_.lanes[steps.lane].streams)
+      *free++ = progress_.free[static_cast<std::size_t>(stream)];
+    lane.awaited = &kAlwaysKnown;
+    if (steps.lane > 0) lane.step = script_.steps.data() + steps.end;
+  }
+  may_have_released_ = true;
 }
 
 const double* RankWalk::run_shared(Lane& lane, const ScriptStep& step, double cpu) {

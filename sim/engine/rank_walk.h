@@ -17,6 +17,9 @@
 // began before is known, by the argument above. Of consecutive kernels whose ends no other op waits
 // for, only the last needs an event. Its estimated end can only prove too late if a transfer ends
 // before it, and then the rank estimates again.
+//
+// An isolated run (isolated_runs.h) is decided when the clock reaches its begin and all lanes wait.
+// If a rival of its transfers begins during it after all, the rank throws PostedTooLate too.
 #pragma once
 
 #include <algorithm>
@@ -152,15 +155,26 @@ class RankWalk {
     const CallIndex* mark = nullptr;   // the next call that begins or follows a measured round
   };
 
+  /// How far an isolated run has been timed.
+  struct RunProgress {
+    const IsolatedOp* op = nullptr;
+    std::array<double, kMaxStreams> free{};  // by stream
+  };
+
   std::uint64_t advance_lane(Lane& lane);
-  // These six functions return null if the step was taken, and otherwise the time that it waits
+  // These seven functions return null if the step was taken, and otherwise the time that it waits
   // for. The step need not be tried again while that time is kUnknown.
-  const double* take(Lane& lane, const ScriptStep& step);
+  const double* take(Lane& lane, const ScriptStep*& current);
   const double* pass_gate(Lane& lane, const ScriptStep& step, std::uint32_t slot);
   const double* transfer(Lane& lane, const ScriptStep& step, double cpu);
   const double* apply_jointly(Lane& lane, const ScriptStep& step, double cpu);
   const double* run_paced(Lane& lane, const ScriptStep& step, double cpu);
   const double* run_shared(Lane& lane, const ScriptStep& step, double cpu);
+  const double* run_isolated(Lane& lane, const ScriptStep*& step, double cpu);
+  bool can_isolate(const IsolatedRun& run) const;
+  double time_run(double cpu, bool is_estimate, RunProgress& progress, TransfersBeside& beside);
+  void end_isolated(double end);
+  const double* wait_for_clock(Lane& lane, double date);
   void end_kernel(Lane& lane, const ScriptStep& step, const KernelStep& kernel, double end);
   void apply(Lane& lane, const ScriptStep& step, double cpu);
   /// `group` holds the latest inputs of all members for a joint map, and is null for any other.
@@ -186,6 +200,10 @@ class RankWalk {
 
   std::vector<Lane> lanes_;
   TransfersBeside beside_;
+  const IsolatedRun* isolated_ = nullptr;  // the run that is under way, as are the next three
+  RunProgress progress_;
+  double least_end_ = 0;
+  std::vector<Meetings::MeetingId> posted_rivals_;
   // A paced kernel waits for this flag. It is kUnknown while neither the clock nor the transfers
   // can have changed since the kernel's end was last computed.
   double pace_changed_ = 0;
