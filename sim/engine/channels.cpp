@@ -112,6 +112,8 @@ class ChannelFinder {
     if (known && !group.servers.are_used()) return known;
     auto geometry = std::make_shared<GroupGeometry>(geometry_of(group.channel, ranks));
     if (shifts) geometry->find_shift(fabric_, ranks);
+    if (contains(cache_.scale.channels, group.channel))
+      geometry->stand_for(fabric_, cache_.scale.whole(geometry->num_nodes()));
     if (!group.servers.are_used()) return known = std::move(geometry);
     geometry->find_servers(fabric_, group.servers);
     return geometry;
@@ -302,7 +304,6 @@ void FoldedChannels::find_participants(const Job& job, const std::vector<Program
           std::max(entry.uses, programs[job.ranks[rank].program].uses(static_cast<Channel>(port)));
     }
   }
-  for (const ChannelClass& entry : classes_) num_uses_ += entry.uses;
 }
 
 const std::vector<std::uint32_t>& FoldedChannels::path(std::uint32_t channel_class,

@@ -40,12 +40,24 @@ struct JobChannels {
   Quotient timed;           ///< of what tells when things happen: ample links are left out
 };
 
+/// Says which groups of a job's slice (slice.h) stand for larger ones.
+struct GroupScale {
+  static constexpr std::uint32_t kKept = 2;  ///< the periods of a slice
+  ChannelSet channels = kNoChannels;         ///< whose groups span the periods
+  std::uint32_t periods = kKept;             ///< of the whole job
+
+  /// Returns the whole job's number of things, of which the slice has `count`.
+  std::uint32_t whole(std::uint32_t count) const { return count / kKept * periods; }
+  auto operator<=>(const GroupScale&) const = default;
+};
+
 /// Results that are slow to compute, and that jobs on one fabric can share.
 struct FabricCache {
   AmpleLinks ample;
   std::vector<ScheduledWay> ways = {};  ///< the algorithms that `groups` have loads for
   /// The key is a group's ranks, followed by flags for its kinds of collectives.
   std::map<std::vector<Rank>, std::shared_ptr<const GroupGeometry>> groups = {};
+  GroupScale scale = {};
 };
 
 /// Returns the channels on which some program has a collective of that kind.
@@ -93,7 +105,6 @@ class FoldedChannels {
   std::uint32_t at(std::uint32_t rank_class, Channel channel) const {
     return class_at_[rank_class][static_cast<std::size_t>(channel)];
   }
-  std::uint32_t num_uses() const { return num_uses_; }
   /// Of a class of messages.
   const PairGeometry& pair(std::uint32_t channel_class) const { return *pairs_[channel_class]; }
   /// Link classes that an algorithm loads, each as often as it weighs. Empty where a closed form
@@ -116,7 +127,6 @@ class FoldedChannels {
       schedule_paths_;  // by channel class, then as GroupGeometry::schedules()
   std::vector<std::vector<std::uint32_t>> shift_paths_;  // by channel class: GroupGeometry::shift()
   std::vector<std::vector<std::uint32_t>> server_paths_;  // likewise: GroupGeometry::servers()
-  std::uint32_t num_uses_ = 0;
 };
 
 }  // namespace stepcast

@@ -6,6 +6,9 @@
 namespace stepcast {
 namespace {
 
+/// The size at which a cache is cleared, and that of all earlier fabrics' caches together.
+constexpr Bytes kLimit(100 << 20);
+
 Bytes size_of(const std::vector<std::uint32_t>& key, const JobChannels& channels) {
   const std::size_t numbers = key.size() + channels.of_rank.size() * kMaxChannels +
                               2 * channels.graph.members.size() + 4 * channels.graph.uses.size() +
@@ -27,7 +30,6 @@ bool has_key(const Job& job, const SimulateOptions& options) {
 
 std::shared_ptr<KnownChannels> KnownChannels::of(const Topology& topology, std::int64_t num_gpus) {
   constexpr std::size_t kMostFabrics = 4;
-  constexpr Bytes kLimit(100 << 20);  // of the latest fabric, and of all earlier ones together
   struct Entry {
     Topology topology;
     std::shared_ptr<KnownChannels> known;
@@ -40,8 +42,7 @@ std::shared_ptr<KnownChannels> KnownChannels::of(const Topology& topology, std::
   if (found != latest.end())
     latest.splice(latest.begin(), latest, found);
   else
-    latest.emplace_front(topology,
-                         std::make_shared<KnownChannels>(Fabric(topology, num_gpus), kLimit));
+    latest.emplace_front(topology, std::make_shared<KnownChannels>(Fabric(topology, num_gpus)));
   Bytes size{};
   auto end = std::next(latest.begin());
   for (std::size_t kept = 1; end != latest.end() && kept < kMostFabrics; ++end, ++kept)
@@ -96,10 +97,10 @@ std::shared_ptr<const JobChannels> KnownChannels::find(const Job& job,
   if (&fabric != &fabric_ || !has_key(job, options)) return find_anew(nullptr);
   Key key = key_of(job, programs, ops, options);
   if (const auto found = known_.find(key); found != known_.end()) return found->second;
-  if (!cache_) cache_.emplace(FabricCache{AmpleLinks(fabric_)});
+  if (!cache_) cache_.emplace(FabricCache{.ample = AmpleLinks(fabric_), .scale = scale_});
   auto channels = find_anew(&*cache_);
   size_ += size_of(key, *channels);
-  if (size_ > limit_) {
+  if (size_ > kLimit) {
     known_.clear();
     cache_->groups.clear();
     size_ = size_of(key, *channels);

@@ -22,8 +22,9 @@ class KnownChannels {
   /// predictions of their results simulate the same ranks many times. It is for one thread only.
   static std::shared_ptr<KnownChannels> of(const Topology& topology, std::int64_t num_gpus);
 
-  /// The cache is cleared when its size exceeds about `limit`.
-  KnownChannels(Fabric fabric, Bytes limit) : fabric_(std::move(fabric)), limit_(limit) {}
+  /// `scale` is that of all jobs, if they are slices.
+  explicit KnownChannels(Fabric fabric, GroupScale scale = {})
+      : fabric_(std::move(fabric)), scale_(scale) {}
 
   const Fabric& fabric() const { return fabric_; }
 
@@ -42,7 +43,8 @@ class KnownChannels {
 
   Fabric fabric_;
   std::optional<FabricCache> cache_;
-  Bytes limit_, size_{};
+  GroupScale scale_;
+  Bytes size_{};
   std::map<Key, std::shared_ptr<const JobChannels>> known_;
 };
 

@@ -144,6 +144,7 @@ GroupGeometry::GroupGeometry(const Fabric& fabric, std::span<const std::uint32_t
   STEPCAST_CHECK(!gpus.empty(), "a group without ranks");
   num_ranks_ = static_cast<int>(gpus.size());
   place(fabric, gpus);
+  num_nodes_ = static_cast<int>(nodes_.size());
   is_in_racks_ = spans_hosts(fabric.node(fabric.node_of(gpus.front())));
   find_walks(fabric);
   load_rings(fabric);
@@ -180,6 +181,12 @@ std::optional<GroupGeometry> GroupGeometry::moved_to(const Fabric& fabric,
        {&moved.ring_links_, &moved.tree_links_, &moved.nvls_links_, &moved.exchange_.links})
     for (LinkWeight& load : *loads) load.link += offset;
   return moved;
+}
+
+void GroupGeometry::stand_for(const Fabric& fabric, std::uint32_t nodes) {
+  num_nodes_ = static_cast<int>(nodes);
+  num_ranks_ = num_nodes_ * ranks_per_node_;
+  load_trees(fabric);
 }
 
 /// Adaptive switches lead packets around busy links: an exchange loads all bundles evenly and goes
@@ -433,8 +440,8 @@ void GroupGeometry::load_rings(const Fabric& fabric) {
 
 /// In-switch reduction passes a GPU's NVLink once each way, and the same trees between nodes.
 void GroupGeometry::load_trees(const Fabric& fabric) {
-  trees_ = find_tree_loads(
-      fabric, {walks_, rails_, static_cast<std::uint32_t>(num_channels_), ring_links_});
+  trees_ = find_tree_loads(fabric, {walks_, rails_, static_cast<std::uint32_t>(num_channels_),
+                                    ring_links_, static_cast<std::uint32_t>(num_nodes_)});
   tree_links_ = std::exchange(trees_.halves, {});
   const bool whole = std::all_of(tree_links_.begin(), tree_links_.end(),
                                  [](const LinkWeight& use) { return use.weight % 2 == 0; });

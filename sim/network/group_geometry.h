@@ -74,9 +74,14 @@ class GroupGeometry {
   std::optional<GroupGeometry> moved_to(const Fabric& fabric,
                                         std::span<const std::uint32_t> gpus) const;
 
-  int num_ranks() const { return num_ranks_; }                       ///< n
-  int num_nodes() const { return static_cast<int>(nodes_.size()); }  ///< N
-  int ranks_per_node() const { return ranks_per_node_; }             ///< g, of the fullest node
+  /// Makes this group of two or more nodes stand for one of `nodes` such nodes on a non-blocking
+  /// fabric. It then has that one's size, bandwidths and loads on its own links, except for
+  /// exchanges and scheduled ways. nodes(), ring() and members() still list only its own GPUs.
+  void stand_for(const Fabric& fabric, std::uint32_t nodes);
+
+  int num_ranks() const { return num_ranks_; }            ///< n
+  int num_nodes() const { return num_nodes_; }            ///< N
+  int ranks_per_node() const { return ranks_per_node_; }  ///< g, of the fullest node
   int num_channels() const { return num_channels_; }
   int num_rails() const { return num_rails_; }       ///< NICs in use, of the node with fewest
   bool has_switch() const { return has_switch_; }    ///< an NVSwitch joins the ranks of a node
@@ -190,6 +195,7 @@ class GroupGeometry {
   int num_channels_ = 1;
   int num_rails_ = 1;
   bool has_switch_ = false, is_in_racks_ = false, enables_ll128_ = true, enables_pat_ = false;
+  int num_nodes_ = 0;
   std::vector<std::vector<std::uint32_t>> nodes_;  ///< GPUs by node, ascending inside a node
   std::vector<std::vector<std::uint32_t>> rails_;  ///< by node: the first GPU at each NIC in use
   /// By node: the closed walks over its GPUs that rings take in turn.

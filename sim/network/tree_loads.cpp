@@ -89,6 +89,23 @@ void add_trees(const ChannelLayout& layout, LinkCounter& counter) {
   }
 }
 
+/// Gives each listed node as many edges as the busiest of all has, which level() would give it too.
+void add_busiest_node(const ChannelLayout& layout, LinkCounter& counter) {
+  std::vector<std::uint32_t> edges(layout.nodes);
+  for (std::uint32_t tree = 0; tree < kTrees; ++tree)
+    for (std::size_t node = 0;
+         const std::uint32_t parent : double_tree_parents(layout.nodes, tree)) {
+      if (parent != kTreeRoot) ++edges[node], ++edges[parent];
+      ++node;
+    }
+  const std::uint32_t most = std::ranges::max(edges);
+  for (std::size_t node = 0; node < layout.rails.size(); ++node) {
+    const Walk &own = layout.rails[node], &next = layout.rails[(node + 1) % layout.rails.size()];
+    for (std::uint32_t c = 0; c < layout.channels; ++c)
+      counter.add_route(own[c % own.size()], next[c % own.size()], most);
+  }
+}
+
 bool is_between_switches(LinkKind kind) {
   return is_inter_node(kind) && kind != LinkKind::kNicUp && kind != LinkKind::kNicDown;
 }
@@ -143,7 +160,7 @@ TreeLoads find_tree_loads(const Fabric& fabric, const ChannelLayout& layout) {
   if (layout.walks.size() == 1 && first.front().size() > kLarge && go_both_ways(first))
     return bandwidths_of(fabric, layout, scaled(fabric, layout.rings, 2 * kTrees, 0));
   add_chains(layout, counter);
-  add_trees(layout, counter);
+  (layout.nodes > layout.rails.size() ? add_busiest_node : add_trees)(layout, counter);
   LinkWeights halves = counter.take();
   level(fabric, layout.rings, halves);
   return bandwidths_of(fabric, layout, std::move(halves));

@@ -26,7 +26,7 @@ class ClusterPlans {
   using Visits = std::map<std::int64_t, Visit>;  ///< keyed by GPU count
 
   /// How thoroughly plans are searched. kQuick uses a reduced work budget (least_effort()) and does
-  /// not verify the per-rank programs of the best plan, so the caller must verify them. kRough also
+  /// not verify the per-rank programs of the best plan. kRough also
   /// times samples of unequal length with MixDetail::kCoarse, so the caller must predict every plan
   /// that it reports.
   enum class Depth : std::uint8_t { kFull, kQuick, kRough };

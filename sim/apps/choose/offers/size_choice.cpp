@@ -8,10 +8,12 @@
 #include "sim/apps/choose/offers/decision_text.h"
 #include "sim/apps/choose/offers/run_pricing.h"
 #include "sim/apps/choose/offers/size_search.h"
+#include "sim/apps/choose/search/plan_timer.h"
 #include "sim/apps/choose/search/training_changes.h"
 #include "sim/base/answer/figures.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/worker_pool.h"
+#include "sim/engine/slice.h"
 #include "sim/predict/load/load_scenario.h"
 #include "sim/stepcast.h"
 
@@ -69,6 +71,14 @@ std::int64_t integer_of(const JsonValue& object, std::string_view key) {
   return *object.member(key)->as_integer();
 }
 
+/// Returns the report of predict(). On a non-blocking fabric, a search's timer has the same figures
+/// much sooner.
+Report report_of_row(const Scenario& scenario) {
+  if (!is_non_blocking(scenario.topology)) return predict(scenario).report;
+  Job job = write_programs(scenario);
+  return PlanTimer(scenario).report_by_slice(scenario, job, predict_memory(scenario, job));
+}
+
 /// Sets `answer.best` by predicting the scenario that `stepcast search -o` would save, so that
 /// `stepcast predict` reproduces the result. `plan` is the scenario override that sets the
 /// parallelism plan. `answer.economies` must already hold the plan's memory-saving overrides.
@@ -79,7 +89,7 @@ void predict_as_saved(const OfferQuestion& question, const Library& library,
   changes.insert(changes.end(), answer.economies.begin(), answer.economies.end());
   if (!question.keeps_topology) changes.push_back("topology=" + answer.topology);
   const Scenario scenario = load_changed_scenario(question.scenario, library, changes);
-  answer.best = found_plan(scenario.plan, predict(scenario).report);
+  answer.best = found_plan(scenario.plan, report_of_row(scenario));
 }
 
 /// Restores `answer` from the JSON that found_size() produced in a worker process.

@@ -3,12 +3,14 @@
 // per combination of degrees.
 #pragma once
 
+#include <map>
 #include <memory>
+#include <optional>
 #include <vector>
 
 #include "sim/cost/cost_model.h"
 #include "sim/engine/known_channels.h"
-#include "sim/engine/simulate.h"
+#include "sim/engine/prepared_job.h"
 #include "sim/network/flow_solver.h"
 #include "sim/network/scheduled_way.h"
 #include "sim/predict/result/step_report.h"
@@ -27,6 +29,9 @@ class PlanTimer {
   /// with a candidate plan filled in. `job` holds that plan's programs, and `memory` is their
   /// memory_report().
   Report report(const Scenario& scenario, const Job& job, const Report& memory);
+  /// Returns the same without the links between switches. It simulates only a slice of a large job
+  /// where that is exact (engine/slice.h), and borrows the programs of `job` for that.
+  Report report_by_slice(const Scenario& scenario, Job& job, const Report& memory);
   /// Returns EngineChoices::simulated_share of the last simulation.
   double simulated_share() const { return simulated_share_; }
 
@@ -46,14 +51,17 @@ class PlanTimer {
   std::int64_t simulations() const { return simulations_; }
 
  private:
-  SimulateOptions options();
-  Simulation run(const Job& job);
+  KnownChannels& network();
+  PreparedJob prepared(const Job& job, KnownChannels& network) const;
+  Simulation run(const Job& job, KnownChannels& network);
 
   std::vector<CostModel> models_;
   MixDetail detail_;
-  /// The network model, cached across plans. It is null if the cluster has several device types,
-  /// or if ranks share a GPU.
-  std::shared_ptr<KnownChannels> network_;
+  /// The cluster, or nothing if it has several device types, or if ranks share a GPU.
+  std::optional<Topology> topology_;
+  std::int64_t num_gpus_;
+  std::shared_ptr<KnownChannels> network_;  ///< built when it is first needed
+  std::map<std::pair<std::size_t, GroupScale>, KnownChannels> slices_;  ///< by number of ranks
   std::vector<ScheduledWay> ways_;
   std::size_t simulated_ranks_ = 0;
   std::int64_t simulations_ = 0;

@@ -306,7 +306,7 @@ QuestionSearch::Trial QuestionSearch::run_trial(const Plan& plan, double memory_
   Scenario& scenario = on.scenario;
   scenario.plan = plan;
   const std::int64_t work_before = work_, simulations_before = on.timer.simulations();
-  const Job job = write_programs(scenario);
+  Job job = write_programs(scenario);
   Report memory = naming_file(scenario, [&] { return memory_without_warnings(scenario, job); });
   Trial trial{known_memory_[key] = memory_of_plan(job, memory)};
   work_ += trial.memory.work;
@@ -322,7 +322,7 @@ QuestionSearch::Trial QuestionSearch::run_trial(const Plan& plan, double memory_
   found.plan = plan;
   found.memory_share = trial.memory.fullest.share();
   found.risk = memory_risk(memory.memory);
-  const Report& report = found.report.emplace(on.timer.report(scenario, job, memory));
+  const Report& report = found.report.emplace(on.timer.report_by_slice(scenario, job, memory));
   found.step_time = report.step_time;
   found.expected_step_time = report.expected_step_time;
   least_correction_ = std::min(least_correction_, 1 / report.expected_speed());

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "sim/apps/choose/search/bounds/pass_table.h"
+#include "sim/engine/slice.h"
 #include "sim/lowering/lower.h"
 #include "sim/network/collective_flows.h"
 
@@ -94,21 +95,27 @@ bool IdleNetwork::joins_replicas(Channel channel) const {
   return false;
 }
 
-/// Returns the cache entry for the process group `ranks`, creating it if needed. If all nodes are
-/// identical, a group within one node is keyed by its node-local ranks, so that equivalent groups
-/// on different nodes share one entry.
+/// Returns the cache entry for the process group `ranks`, creating it if needed. Where it does not
+/// matter which nodes the group has, it is moved to the first ones, so that equivalent groups share
+/// one entry.
 IdleNetwork::Group& IdleNetwork::group_of(std::vector<std::uint32_t> ranks, bool exchanges) {
   const auto gpus = static_cast<std::uint32_t>(scenario_.topology.node.gpus);
   const auto [first, last] = std::ranges::minmax(ranks);
-  if (scenario_.topology.node_groups.empty() && first / gpus == last / gpus)
-    for (std::uint32_t& rank : ranks) rank %= gpus;
+  const bool is_anywhere = is_non_blocking(scenario_.topology);
+  if (is_anywhere || (scenario_.topology.node_groups.empty() && first / gpus == last / gpus))
+    for (std::uint32_t& rank : ranks) rank -= first - first % gpus;
   std::vector<std::uint32_t> key = ranks;
   if (exchanges) key.push_back(kNone);
   std::unique_ptr<Group>& group = groups_[key];
-  if (!group) {
-    group = std::make_unique<Group>(GroupGeometry(fabric_, ranks, exchanges, ways_));
-    if (exchanges) group->geometry.find_shift(fabric_, ranks);
-  }
+  if (group) return *group;
+  const bool repeats = !exchanges && ways_.empty() && is_anywhere;
+  const std::size_t in_node = repeats ? gpus_in_each_node(ranks, gpus) : 0;
+  const std::size_t nodes = in_node > 0 ? ranks.size() / in_node : 0;
+  if (nodes > GroupScale::kKept) ranks.resize(GroupScale::kKept * in_node);
+  group = std::make_unique<Group>(GroupGeometry(fabric_, ranks, exchanges, ways_));
+  if (nodes > GroupScale::kKept)
+    group->geometry.stand_for(fabric_, static_cast<std::uint32_t>(nodes));
+  if (exchanges) group->geometry.find_shift(fabric_, ranks);
   return *group;
 }
 
