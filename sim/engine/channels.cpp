@@ -113,7 +113,7 @@ class ChannelFinder {
     auto geometry = std::make_shared<GroupGeometry>(geometry_of(group.channel, ranks));
     if (shifts) geometry->find_shift(fabric_, ranks);
     if (contains(cache_.scale.channels, group.channel))
-      geometry->stand_for(fabric_, cache_.scale.whole(geometry->num_nodes()));
+      geometry->represent(fabric_, cache_.scale.scaled(geometry->num_nodes()));
     if (!group.servers.are_used()) return known = std::move(geometry);
     geometry->find_servers(fabric_, group.servers);
     return geometry;

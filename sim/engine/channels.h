@@ -40,14 +40,14 @@ struct JobChannels {
   Quotient timed;           ///< of what tells when things happen: ample links are left out
 };
 
-/// Says which groups of a job's slice (slice.h) stand for larger ones.
+/// Says which groups of two tiles of a job (tiles.h) represent larger ones.
 struct GroupScale {
-  static constexpr std::uint32_t kKept = 2;  ///< the periods of a slice
-  ChannelSet channels = kNoChannels;         ///< whose groups span the periods
-  std::uint32_t periods = kKept;             ///< of the whole job
+  static constexpr std::uint32_t kKept = 2;  ///< the tiles that are simulated
+  ChannelSet channels = kNoChannels;         ///< whose groups span the tiles
+  std::uint32_t tiles = kKept;               ///< of the whole job
 
-  /// Returns the whole job's number of things, of which the slice has `count`.
-  std::uint32_t whole(std::uint32_t count) const { return count / kKept * periods; }
+  /// Converts a count of ranks, nodes or links in the two tiles to that of the whole job.
+  std::uint32_t scaled(std::uint32_t count) const { return count / kKept * tiles; }
   auto operator<=>(const GroupScale&) const = default;
 };
 

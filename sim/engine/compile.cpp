@@ -219,7 +219,7 @@ void Compiler<kColumns>::compile_block(BlockId block) {
         *step += script_.lanes[steps.lane].blocks.back().begin;
 }
 
-/// The run's first op has passed its gates.
+/// Adds the step that decides on `run`, after the gates of its first op.
 template <int kColumns>
 void Compiler<kColumns>::begin_isolated(const Op& op, IsolatedRun& run) {
   add_step(0, StepKind::kIsolated, op.stream, run.first,

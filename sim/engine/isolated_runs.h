@@ -32,7 +32,7 @@ struct IsolatedOp {
     kMeeting,      ///< a transfer that Meetings must record
   };
   double issue = 0;                                  ///< seconds after the CPU entered the segment
-  double duration = 0;                               ///< seconds, with nothing beside it
+  double duration = 0;                               ///< seconds, if no transfer overlaps it
   std::array<std::uint32_t, 2> waits{kNone, kNone};  ///< signals of the block
   std::uint32_t signal = kNone;
   std::uint32_t ordinal = 0, transfer = 0;  ///< as in TransferStep, like `channel` and `place`

@@ -47,7 +47,7 @@ class JobRun {
     share_processors();
     for (std::uint32_t model = 0; model < costs.models().size(); ++model) cost_with(model);
     find_overlaps();
-    meetings_.make_room(count_meetings());
+    meetings_.allocate(count_meetings());
     if (choices.joint_maps && !with_account_) find_joint_groups();
     if (choices.closed_forms && macros_ && choices.compile.lanes == Lanes::kJoined && !messages_ &&
         joint_inputs_.empty() && prepared.options.processor.empty())

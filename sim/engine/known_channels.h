@@ -22,7 +22,7 @@ class KnownChannels {
   /// predictions of their results simulate the same ranks many times. It is for one thread only.
   static std::shared_ptr<KnownChannels> of(const Topology& topology, std::int64_t num_gpus);
 
-  /// `scale` is that of all jobs, if they are slices.
+  /// `scale` is that of all jobs, if they are tiles of larger ones.
   explicit KnownChannels(Fabric fabric, GroupScale scale = {})
       : fabric_(std::move(fabric)), scale_(scale) {}
 

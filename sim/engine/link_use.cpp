@@ -27,6 +27,19 @@ std::vector<LinkUse> busiest_of_each_place(std::vector<LinkUse> uses, const Fabr
   return chosen;
 }
 
+/// Limits the load of each ample link (ample_links.h) to that of the busiest other link between
+/// nodes. It cannot be higher, but the levelled loads of trees overstate it.
+void limit_ample_links(const PreparedJob& job, std::vector<LinkUse>& uses) {
+  double most = 0;
+  for (const LinkUse& use : uses)
+    if (!job.channels.ample[use.link] && is_inter_node(job.fabric.links()[use.link].kind))
+      most = std::max(most, use.seconds_at_capacity());
+  for (LinkUse& use : uses)
+    if (const double own = use.seconds_at_capacity();
+        job.channels.ample[use.link] && own > most * (1 + 1e-9))
+      for (auto& [label, bytes] : use.bytes) bytes *= most / own;
+}
+
 /// Returns how many times each block is called per step.
 std::vector<std::uint32_t> count_calls(const Program& program) {
   std::vector<std::uint32_t> calls(program.blocks.size());
@@ -142,6 +155,7 @@ std::vector<LinkUse> find_busiest_links(const PreparedJob& job, ChannelPlans& pl
       }
     }
   }
+  limit_ample_links(job, uses);
   return busiest_of_each_place(std::move(uses), job.fabric);
 }
 

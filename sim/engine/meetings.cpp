@@ -19,7 +19,7 @@ Meetings::Meetings(const FoldedChannels& channels, ChannelPlans& plans, FlowSolv
                    Listener listener)
     : channels_(channels), plans_(plans), solver_(solver), listener_(std::move(listener)) {}
 
-void Meetings::make_room(std::span<const std::uint32_t> counts) {
+void Meetings::allocate(std::span<const std::uint32_t> counts) {
   for (const std::uint32_t count : counts) first_.push_back(first_.back() + count);
   meetings_.resize(first_.back());
 }

@@ -45,7 +45,7 @@ class Meetings {
   Meetings(const FoldedChannels& channels, ChannelPlans& plans, FlowSolver& solver,
            Listener listener);
   /// Must be called once, with the number of transfers that each channel class will have.
-  void make_room(std::span<const std::uint32_t> counts);
+  void allocate(std::span<const std::uint32_t> counts);
   /// Replaces the one coupled flow per transfer (Fidelity::kMessage).
   void set_carrier(Carrier carrier) { carrier_ = std::move(carrier); }
 

@@ -42,7 +42,8 @@ std::optional<ChannelSet> PrivateChannels::rivals_of(std::uint32_t channel_class
   return rivals;
 }
 
-/// The members of the channel's class share their links, so this can exceed ClassPlan::uncontended.
+/// Returns the seconds of a transfer without rivals. They exceed ClassPlan::uncontended if the
+/// members of the channel's class share links.
 double PrivateChannels::time_alone(const ClassPlan& plan) const {
   if (plan.path.empty()) return plan.uncontended;
   double seconds_per_byte = plan.rate_bound > 0 ? 1 / plan.rate_bound : 0;

@@ -240,7 +240,7 @@ inline const double* RankWalk::wait_for_clock(Lane& lane, double date) {
   return &pace_changed_;
 }
 
-/// When the run has ended, `step` is the last one that it has replaced.
+/// Begins, continues or declines an isolated run. At its end, `step` moves past the replaced steps.
 const double* RankWalk::run_isolated(Lane& lane, const ScriptStep*& step, double cpu) {
   const IsolatedRun& run = script_.isolated[step->argument];
   const double now = clock_.network.now();
@@ -284,8 +284,9 @@ bool RankWalk::can_isolate(const IsolatedRun& run) const {
   });
 }
 
-/// Times the isolated run up to its last kernel or, unless it `is_estimate`, up to the first one
-/// whose end the clock has not reached. Returns the end of that kernel, at which `progress` stays.
+/// Times the ops of the isolated run from `progress` on, and returns the end of the kernel at which
+/// it stops. An estimate stops at the last kernel. Otherwise it also stops at a kernel that ends in
+/// the future, since a transfer may still slow that one.
 [[gnu::flatten]] double RankWalk::time_run(double cpu, bool is_estimate, RunProgress& progress,
                                            TransfersBeside& beside) {
   const CallIndex& call = *lanes_.front().call;

@@ -334,9 +334,15 @@ PeakMemory peak_of(const AllocationLog& log) {
   return peak;
 }
 
+/// Returns a hash of `number`. Sums of such hashes identify multisets.
+std::uint64_t scattered(std::uint32_t number) {
+  const std::uint64_t product = (number + std::uint64_t{1}) * 0x9e3779b97f4a7c15;
+  return product ^ (product >> 29);
+}
+
 /// The allocations and frees of one block of a program.
 struct BlockChanges {
-  std::uint64_t of_hash = 0;  ///< what the block adds to a hash of the live buffers
+  std::uint64_t hash_change = 0;  ///< what the block adds to a hash of the live buffers
   std::vector<std::pair<bool, BufferId>> large;  ///< whether it allocates, and the buffer
 };
 
@@ -345,8 +351,7 @@ BlockChanges changes_of(const Program& program, const Block& block) {
   for (const Op& op : block.ops) {
     const auto [count, id] = allocation_change(op);
     if (count == 0) continue;
-    const std::uint64_t scattered = (id + std::uint64_t{1}) * 0x9e3779b97f4a7c15;
-    changes.of_hash += static_cast<std::uint64_t>(count) * (scattered ^ (scattered >> 29));
+    changes.hash_change += static_cast<std::uint64_t>(count) * scattered(id);
     // Small blocks have separate pools, which hold a negligible share of the memory.
     const Buffer& buffer = program.buffers[id];
     if (buffer.takes_memory && !buffer.on_host && buffer.size > Bytes(kLargestSmallBlock))
@@ -363,8 +368,8 @@ std::vector<BlockId> without_repetitions(const Program& program,
   std::vector<const std::size_t*> last;
   std::uint64_t live = 0;
   for (const Call& call : program.calls) {
-    last.push_back(&(last_of_state[live + call.block] = last.size()));
-    live += changes[call.block].of_hash;
+    last.push_back(&(last_of_state[live + scattered(~call.block)] = last.size()));
+    live += changes[call.block].hash_change;
   }
   std::vector<BlockId> blocks;
   for (std::size_t i = 0; i < last.size(); i = *last[i] + 1)

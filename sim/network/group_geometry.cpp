@@ -183,7 +183,7 @@ std::optional<GroupGeometry> GroupGeometry::moved_to(const Fabric& fabric,
   return moved;
 }
 
-void GroupGeometry::stand_for(const Fabric& fabric, std::uint32_t nodes) {
+void GroupGeometry::represent(const Fabric& fabric, std::uint32_t nodes) {
   num_nodes_ = static_cast<int>(nodes);
   num_ranks_ = num_nodes_ * ranks_per_node_;
   load_trees(fabric);

@@ -74,10 +74,10 @@ class GroupGeometry {
   std::optional<GroupGeometry> moved_to(const Fabric& fabric,
                                         std::span<const std::uint32_t> gpus) const;
 
-  /// Makes this group of two or more nodes stand for one of `nodes` such nodes on a non-blocking
-  /// fabric. It then has that one's size, bandwidths and loads on its own links, except for
-  /// exchanges and scheduled ways. nodes(), ring() and members() still list only its own GPUs.
-  void stand_for(const Fabric& fabric, std::uint32_t nodes);
+  /// Makes this group of two or more nodes represent one of `nodes` such nodes on a non-blocking
+  /// fabric. It then has that group's size, bandwidths and link loads, except those of all-to-alls,
+  /// shifts and schedules(). nodes(), ring() and members() still list only its own GPUs.
+  void represent(const Fabric& fabric, std::uint32_t nodes);
 
   int num_ranks() const { return num_ranks_; }            ///< n
   int num_nodes() const { return num_nodes_; }            ///< N

@@ -18,7 +18,7 @@ struct ChannelLayout {
   const std::vector<std::vector<std::uint32_t>>& rails;
   std::uint32_t channels = 1;
   const LinkWeights& rings;
-  std::uint32_t nodes = 0;  ///< exceeds the lists after GroupGeometry::stand_for()
+  std::uint32_t nodes = 0;  ///< exceeds the lists after GroupGeometry::represent()
 };
 
 struct TreeLoads {

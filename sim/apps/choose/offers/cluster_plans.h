@@ -27,7 +27,7 @@ class ClusterPlans {
 
   /// How thoroughly plans are searched. kQuick uses a reduced work budget (least_effort()) and does
   /// not verify the per-rank programs of the best plan. kRough also
-  /// times samples of unequal length with MixDetail::kCoarse, so the caller must predict every plan
+  /// times samples of unequal length with MixDetail::kCoarse, so the caller must time every plan
   /// that it reports.
   enum class Depth : std::uint8_t { kFull, kQuick, kRough };
 

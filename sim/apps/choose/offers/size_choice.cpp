@@ -13,7 +13,7 @@
 #include "sim/base/answer/figures.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/worker_pool.h"
-#include "sim/engine/slice.h"
+#include "sim/engine/tiles.h"
 #include "sim/predict/load/load_scenario.h"
 #include "sim/stepcast.h"
 
@@ -72,11 +72,11 @@ std::int64_t integer_of(const JsonValue& object, std::string_view key) {
 }
 
 /// Returns the report of predict(). On a non-blocking fabric, a search's timer has the same figures
-/// much sooner.
+/// much sooner. Like a plan search, it verifies no programs but the winner's.
 Report report_of_row(const Scenario& scenario) {
   if (!is_non_blocking(scenario.topology)) return predict(scenario).report;
   Job job = write_programs(scenario);
-  return PlanTimer(scenario).report_by_slice(scenario, job, predict_memory(scenario, job));
+  return PlanTimer(scenario).report_by_tiles(scenario, job, predict_memory(scenario, job));
 }
 
 /// Sets `answer.best` by predicting the scenario that `stepcast search -o` would save, so that

@@ -1,7 +1,7 @@
 #include "sim/apps/choose/search/plan_timer.h"
 
 #include "sim/engine/job_run.h"
-#include "sim/engine/slice.h"
+#include "sim/engine/tiles.h"
 #include "sim/stepcast.h"
 
 namespace stepcast {
@@ -51,19 +51,19 @@ Report PlanTimer::report(const Scenario& scenario, const Job& job, const Report&
   return make_report(scenario, job, simulate_mix(scenario, job, {}, simulate_job, detail_), memory);
 }
 
-Report PlanTimer::report_by_slice(const Scenario& scenario, Job& job, const Report& memory) {
-  std::optional<JobSlice> slice;
+Report PlanTimer::report_by_tiles(const Scenario& scenario, Job& job, const Report& memory) {
+  std::optional<TiledJob> tiled;
   if (topology_ && ways_.empty() && !microbatches_differ(scenario.training) &&
       is_non_blocking(*topology_))
-    slice = slice_of(job, static_cast<std::size_t>(topology_->node.gpus));
-  if (!slice) return report(scenario, job, memory);
-  const std::pair key(slice->job.ranks.size(), slice->scale);
-  if (!slices_.contains(key))
-    slices_.try_emplace(key, fabric_of_slice(*topology_, *slice), key.second);
+    tiled = two_tiles_of(job, static_cast<std::size_t>(topology_->node.gpus));
+  if (!tiled) return report(scenario, job, memory);
+  const std::pair key(tiled->job.ranks.size(), tiled->scale);
+  if (!tile_fabrics_.contains(key))
+    tile_fabrics_.try_emplace(key, fabric_of_tiles(*topology_, *tiled), key.second);
   StepMix mix;
-  job.programs.swap(slice->job.programs);
-  mix.steps.emplace_back().simulation = scaled_up(run(slice->job, slices_.at(key)), *slice);
-  job.programs.swap(slice->job.programs);
+  job.programs.swap(tiled->job.programs);
+  mix.steps.emplace_back().simulation = scaled_up(run(tiled->job, tile_fabrics_.at(key)), *tiled);
+  job.programs.swap(tiled->job.programs);
   return make_report(scenario, job, mix, memory);
 }
 

@@ -29,9 +29,9 @@ class PlanTimer {
   /// with a candidate plan filled in. `job` holds that plan's programs, and `memory` is their
   /// memory_report().
   Report report(const Scenario& scenario, const Job& job, const Report& memory);
-  /// Returns the same without the links between switches. It simulates only a slice of a large job
-  /// where that is exact (engine/slice.h), and borrows the programs of `job` for that.
-  Report report_by_slice(const Scenario& scenario, Job& job, const Report& memory);
+  /// Returns the same without the links between switches. It simulates only two tiles of a large
+  /// job where that is exact (engine/tiles.h). If it throws, `job` may have lost its programs.
+  Report report_by_tiles(const Scenario& scenario, Job& job, const Report& memory);
   /// Returns EngineChoices::simulated_share of the last simulation.
   double simulated_share() const { return simulated_share_; }
 
@@ -61,7 +61,8 @@ class PlanTimer {
   std::optional<Topology> topology_;
   std::int64_t num_gpus_;
   std::shared_ptr<KnownChannels> network_;  ///< built when it is first needed
-  std::map<std::pair<std::size_t, GroupScale>, KnownChannels> slices_;  ///< by number of ranks
+  std::map<std::pair<std::size_t, GroupScale>, KnownChannels>
+      tile_fabrics_;  ///< by number of ranks
   std::vector<ScheduledWay> ways_;
   std::size_t simulated_ranks_ = 0;
   std::int64_t simulations_ = 0;

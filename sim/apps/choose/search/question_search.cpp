@@ -322,7 +322,7 @@ QuestionSearch::Trial QuestionSearch::run_trial(const Plan& plan, double memory_
   found.plan = plan;
   found.memory_share = trial.memory.fullest.share();
   found.risk = memory_risk(memory.memory);
-  const Report& report = found.report.emplace(on.timer.report_by_slice(scenario, job, memory));
+  const Report& report = found.report.emplace(on.timer.report_by_tiles(scenario, job, memory));
   found.step_time = report.step_time;
   found.expected_step_time = report.expected_step_time;
   least_correction_ = std::min(least_correction_, 1 / report.expected_speed());

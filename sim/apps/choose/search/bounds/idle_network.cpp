@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "sim/apps/choose/search/bounds/pass_table.h"
-#include "sim/engine/slice.h"
+#include "sim/engine/tiles.h"
 #include "sim/lowering/lower.h"
 #include "sim/network/collective_flows.h"
 
@@ -101,20 +101,20 @@ bool IdleNetwork::joins_replicas(Channel channel) const {
 IdleNetwork::Group& IdleNetwork::group_of(std::vector<std::uint32_t> ranks, bool exchanges) {
   const auto gpus = static_cast<std::uint32_t>(scenario_.topology.node.gpus);
   const auto [first, last] = std::ranges::minmax(ranks);
-  const bool is_anywhere = is_non_blocking(scenario_.topology);
-  if (is_anywhere || (scenario_.topology.node_groups.empty() && first / gpus == last / gpus))
+  const bool ignores_places = is_non_blocking(scenario_.topology);
+  if (ignores_places || (scenario_.topology.node_groups.empty() && first / gpus == last / gpus))
     for (std::uint32_t& rank : ranks) rank -= first - first % gpus;
   std::vector<std::uint32_t> key = ranks;
   if (exchanges) key.push_back(kNone);
   std::unique_ptr<Group>& group = groups_[key];
   if (group) return *group;
-  const bool repeats = !exchanges && ways_.empty() && is_anywhere;
-  const std::size_t in_node = repeats ? gpus_in_each_node(ranks, gpus) : 0;
+  const bool needs_two_nodes = !exchanges && ways_.empty() && ignores_places;
+  const std::size_t in_node = needs_two_nodes ? gpus_in_each_node(ranks, gpus) : 0;
   const std::size_t nodes = in_node > 0 ? ranks.size() / in_node : 0;
   if (nodes > GroupScale::kKept) ranks.resize(GroupScale::kKept * in_node);
   group = std::make_unique<Group>(GroupGeometry(fabric_, ranks, exchanges, ways_));
   if (nodes > GroupScale::kKept)
-    group->geometry.stand_for(fabric_, static_cast<std::uint32_t>(nodes));
+    group->geometry.represent(fabric_, static_cast<std::uint32_t>(nodes));
   if (exchanges) group->geometry.find_shift(fabric_, ranks);
   return *group;
 }

@@ -108,7 +108,8 @@ const std::vector<UpdateTable::Small>& UpdateTable::small(const PlanKey& key, co
       // schedule. A V-shaped schedule places both on the first stage, and so needs no all-reduce
       // for tied weights.
       if (small.pp > 1 && !last_stage) model.tied_embeddings = false;
-      return lower_stage(model, small, training, traits, last_stage ? small.pp - 1 : 0);
+      return lower_stage(model, small, training, traits, last_stage ? small.pp - 1 : 0, 0,
+                         &graphs_[{at->second.size(), model.tied_embeddings}]);
     };
     const Program one = lowered(1), two = lowered(2);
     lowered_ops_ += count_block_ops(one) + count_block_ops(two);

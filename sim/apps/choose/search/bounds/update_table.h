@@ -14,6 +14,7 @@
 
 #include "sim/apps/choose/search/bounds/idle_stretch.h"
 #include "sim/cost/cost_model.h"
+#include "sim/lowering/graph_cache.h"
 #include "sim/plan/fields/fields.h"
 #include "sim/scenario/scenario.h"
 
@@ -55,6 +56,8 @@ class UpdateTable {
 
   const Scenario& scenario_;
   const std::vector<CostModel>& models_;
+  /// The key is the index of a layer kind, and whether the embeddings are tied.
+  std::map<std::pair<std::size_t, bool>, GraphCache> graphs_;
   std::map<PlanKey, std::vector<Small>> small_;
   std::map<std::pair<PlanKey, std::int64_t>, std::vector<StageUpdate>> updates_;
   std::int64_t lowered_ops_ = 0;
