@@ -8,6 +8,7 @@
 #include "sim/model/layer_runs.h"
 #include "sim/plan/stage_plan.h"
 #include "sim/predict/described/described_facts.h"
+#include "sim/predict/programs.h"
 #include "sim/predict/step_mix.h"
 #include "sim/stepcast.h"
 
@@ -140,9 +141,11 @@ Seconds forward_time(Scenario trainer, const SequenceMoments& lengths, const Mic
   trainer.plan.replicas.overlap_param_gather = false;  // The update's time includes the all-gather.
   const std::int64_t half = trainer.plan.pp + 1, simulated = std::min(all.count, 2 * half);
   trainer = with_microbatches(std::move(trainer), lengths, all.mean_tokens, simulated);
-  const Job job = write_programs(trainer);
+  Job job = lower_scenario(trainer, ProgramUse::kTimeOnly);
+  // Each call only removes microbatches from the job.
   const auto time_of = [&](std::int64_t count) {
-    return simulate_busy_time(trainer, forward_only(job, static_cast<std::uint32_t>(count)));
+    job = forward_only(std::move(job), static_cast<std::uint32_t>(count));
+    return simulate_busy_time(trainer, job);
   };
   const Seconds time = time_of(simulated);
   if (simulated == all.count) return time;
@@ -176,10 +179,11 @@ TrainerTimes trainer_times(const RlScenario& scenario, const SequenceMoments& le
   const std::int64_t microbatches =
       update.training.global_batch_size / (update.plan.micro_batch_size * update.plan.dp);
   const Microbatches forward = microbatches_of(scenario, lengths, 1, forward_rule(scenario));
-  return {.update = predict_step_time(update, write_programs(update)) * updates,
-          .forward = forward_time(scenario.trainer, lengths, forward),
-          .update_microbatches = updates * static_cast<double>(microbatches),
-          .forward_microbatches = static_cast<double>(forward.count)};
+  return {
+      .update = predict_step_time(update, lower_scenario(update, ProgramUse::kTimeOnly)) * updates,
+      .forward = forward_time(scenario.trainer, lengths, forward),
+      .update_microbatches = updates * static_cast<double>(microbatches),
+      .forward_microbatches = static_cast<double>(forward.count)};
 }
 
 TrainerMemory trainer_memory(const RlScenario& scenario, const SequenceMoments& lengths) {
