@@ -98,12 +98,13 @@ class Tiler {
 }  // namespace
 
 bool is_non_blocking(const Topology& topology) {
-  // PAT's rounds load an uplink like log2(nodes) / 2 GPUs, and must not saturate it.
+  // PAT's rounds load an uplink like log2(nodes) / 2 GPUs, and more if the nodes are scattered.
   constexpr std::int64_t kLeastGpusPerLeaf = std::bit_width(std::uint64_t{kMostNodes}) / 2;
   const FabricSpec& fabric = topology.fabric;
   const Node& node = topology.node;
   if (!topology.node_groups.empty() || !topology.data_centers.empty() || !fabric.faults.empty() ||
-      topology.ranks_per_gpu > 1 || node.intra > IntraNode::kPcie || node.nics == 0)
+      !topology.place_of_node.empty() || topology.ranks_per_gpu > 1 ||
+      node.intra > IntraNode::kPcie || node.nics == 0)
     return false;
   if (fabric.kind == FabricKind::kSingleSwitch) return true;
   return (fabric.kind == FabricKind::kRailOptimized || fabric.kind == FabricKind::kFatTree) &&
@@ -150,7 +151,6 @@ Fabric fabric_of_tiles(Topology topology, const TiledJob& tiled) {
   const bool is_fat_tree = topology.fabric.kind == FabricKind::kFatTree;
   topology.fabric = {.kind = is_fat_tree ? FabricKind::kFatTree : FabricKind::kSingleSwitch,
                      .nodes_per_leaf = std::ssize(tiled.job.ranks) / topology.node.gpus};
-  topology.place_of_node.clear();
   return {topology, std::ssize(tiled.job.ranks)};
 }
 

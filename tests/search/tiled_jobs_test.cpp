@@ -2,7 +2,6 @@
 #include <gtest/gtest.h>
 
 #include <cstdlib>
-#include <numeric>
 #include <ranges>
 
 #include "sim/apps/choose/search/plan_timer.h"
@@ -13,22 +12,21 @@ namespace stepcast {
 namespace {
 
 void expect_same_figures(const Report& tiled, const Report& whole) {
-  const auto expect_near = [&](Seconds a, Seconds b) {
-    EXPECT_NEAR(a.value(), b.value(), 1e-8 * whole.step_time.value());
+  const auto expect_near = [&](Seconds a, Seconds b, std::string_view what) {
+    EXPECT_NEAR(a.value(), b.value(), 1e-8 * whole.step_time.value()) << what;
   };
-  expect_near(tiled.step_time, whole.step_time);
-  expect_near(tiled.expected_step_time, whole.expected_step_time);
-  expect_near(tiled.step_time_high, whole.step_time_high);
-  expect_near(tiled.devices.front().compute, whole.devices.front().compute);
+  expect_near(tiled.step_time, whole.step_time, "step");
+  expect_near(tiled.expected_step_time, whole.expected_step_time, "expected");
+  expect_near(tiled.step_time_high, whole.step_time_high, "high");
+  expect_near(tiled.devices.front().compute, whole.devices.front().compute, "compute");
   EXPECT_NEAR(tiled.regime.network_load, whole.regime.network_load, 1e-8);
   for (const Share& idle : whole.idle) {
     const auto same = std::ranges::find(tiled.idle, idle.name, &Share::name);
-    expect_near(same == tiled.idle.end() ? Seconds(0) : same->time, idle.time);
+    expect_near(same == tiled.idle.end() ? Seconds(0) : same->time, idle.time, idle.name);
   }
 }
 
-/// Changes the kind of fabric, the size of its leaves, the NICs, the nodes' places and the
-/// algorithms.
+/// Changes the kind of fabric, the size of its leaves, the NICs and the algorithms.
 void vary_network(std::uint32_t seed, Scenario& scenario) {
   std::mt19937 random(~seed);
   Topology& topology = scenario.topology;
@@ -36,11 +34,6 @@ void vary_network(std::uint32_t seed, Scenario& scenario) {
   if (random() % 2 == 0) topology.fabric.nics_per_leaf = 8 << random() % 3;
   if (random() % 3 == 0 && topology.node.gpus == 8 && topology.node.intra != IntraNode::kPcie)
     topology.node.nics = 4 << random() % 4;
-  if (random() % 3 == 0) {
-    topology.place_of_node.resize(static_cast<std::size_t>(topology.num_nodes));
-    std::ranges::iota(topology.place_of_node, 0);
-    std::ranges::shuffle(topology.place_of_node, random);
-  }
   CollectiveChoices& choices = scenario.network_profile.choices;
   if (random() % 3 == 0) choices.of(CollectiveKind::kAllReduce).algorithms = {Algorithm::kTree};
 }
@@ -60,7 +53,10 @@ TEST(TiledJobs, HaveTheFiguresOfTheirPredictions) {
     if (!is_non_blocking(scenario.topology) ||
         !two_tiles_of(job, static_cast<std::size_t>(scenario.topology.node.gpus)))
       continue;
-    SCOPED_TRACE(std::format("seed {}: {}", seed, layout.text()));
+    const Topology& cluster = scenario.topology;
+    SCOPED_TRACE(std::format("seed {}, {} NICs, {} in a leaf, fat tree: {}, {}", seed,
+                             cluster.node.nics, cluster.fabric.nics_per_leaf,
+                             cluster.fabric.kind == FabricKind::kFatTree, layout.text()));
     ++compared;
     expect_same_figures(
         PlanTimer(scenario).report_by_tiles(scenario, job, predict_memory(scenario, job)),
@@ -94,12 +90,27 @@ TEST(TiledJobs, NeedAFabricWhoseSwitchesLimitNothing) {
   EXPECT_FALSE(is_non_blocking_after([](FabricSpec& fabric) { fabric.faults.emplace_back(); }));
   EXPECT_FALSE(
       is_non_blocking_after([](FabricSpec& fabric) { fabric.kind = FabricKind::kRailOnly; }));
+  EXPECT_FALSE(is_non_blocking(placed(rails, {5, 1, 3})));
   // A leaf for two GPUs with four NICs each would slow PAT.
   Topology small_leaves = rails;
   small_leaves.fabric = {.kind = FabricKind::kFatTree, .nics_per_leaf = 8};
   EXPECT_TRUE(is_non_blocking(small_leaves));
   small_leaves.node.nics = 32;
   EXPECT_FALSE(is_non_blocking(small_leaves));
+}
+
+// The unit flow decides a tree's share of a NIC on which it meets other transfers.
+TEST(TiledJobs, ATreesUnitFlowDoesNotDependOnTheLeaves) {
+  Topology leaves = job_test::JobCase{}.scenario().topology, one_switch = leaves;
+  leaves.fabric.nics_per_leaf = 8;
+  one_switch.fabric = {.kind = FabricKind::kSingleSwitch};
+  std::vector<Rank> gpus{0};
+  while (gpus.size() < 40) {
+    gpus.push_back(gpus.back() + 8);
+    EXPECT_EQ(GroupGeometry(Fabric(leaves, 320), gpus).halves_per_tree_unit(),
+              GroupGeometry(Fabric(one_switch, 320), gpus).halves_per_tree_unit())
+        << gpus.size() << " nodes";
+  }
 }
 
 }  // namespace
