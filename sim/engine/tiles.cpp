@@ -1,9 +1,6 @@
 #include "sim/engine/tiles.h"
 
 #include <algorithm>
-#include <bit>
-
-#include "sim/topology/shapes/leaf_spine.h"
 
 namespace stepcast {
 namespace {
@@ -96,23 +93,6 @@ class Tiler {
 };
 
 }  // namespace
-
-bool is_non_blocking(const Topology& topology) {
-  // PAT's rounds load an uplink like log2(nodes) / 2 GPUs, and more if the nodes are scattered.
-  constexpr std::int64_t kLeastGpusPerLeaf = std::bit_width(std::uint64_t{kMostNodes}) / 2;
-  const FabricSpec& fabric = topology.fabric;
-  const Node& node = topology.node;
-  if (!topology.node_groups.empty() || !topology.data_centers.empty() || !fabric.faults.empty() ||
-      !topology.place_of_node.empty() || topology.ranks_per_gpu > 1 ||
-      node.intra > IntraNode::kPcie || node.nics == 0)
-    return false;
-  if (fabric.kind == FabricKind::kSingleSwitch) return true;
-  return (fabric.kind == FabricKind::kRailOptimized || fabric.kind == FabricKind::kFatTree) &&
-         !fabric.hashed && fabric.oversubscription <= 1 && fabric.spine_oversubscription <= 1 &&
-         fabric.uplink_efficiency == 1 &&
-         LeafMap(fabric, node.installed_nics()).nics_per_leaf() >=
-             kLeastGpusPerLeaf * ((node.installed_nics() - 1) / node.installed_gpus() + 1);
-}
 
 std::size_t gpus_in_each_node(std::span<const Rank> gpus, std::size_t node_gpus) {
   std::size_t count = 1;

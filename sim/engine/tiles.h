@@ -15,9 +15,6 @@
 
 namespace stepcast {
 
-/// Returns whether all nodes are equal, and the switches never limit a transfer between them.
-bool is_non_blocking(const Topology& topology);
-
 /// Returns how many of `gpus` are in each node, or 0 unless they are the same GPUs of every node.
 std::size_t gpus_in_each_node(std::span<const Rank> gpus, std::size_t node_gpus);
 

@@ -87,22 +87,6 @@ std::vector<std::vector<std::uint32_t>> walks_in_grid(const Grid& grid, std::uin
   return walks;
 }
 
-/// Makes a tree's loads even on the links between switches that are as fast as many NICs, where one
-/// more half is negligible. An odd load halves the unit flow, and so doubles the tree's share of a
-/// contended NIC, which must not depend on the size of a leaf.
-void round_up_wide_links(const Fabric& fabric, LinkWeights& halves) {
-  constexpr double kManyNics = 8;
-  const auto link_of = [&](const LinkWeight& use) -> const Link& {
-    return fabric.links()[use.link];
-  };
-  const auto nic = std::ranges::find_if(
-      halves, [&](const LinkWeight& use) { return link_of(use).kind == LinkKind::kNicUp; });
-  for (LinkWeight& use : halves)
-    if (link_of(use).kind > LinkKind::kNicDown &&
-        link_of(use).capacity >= link_of(*nic).capacity * kManyNics)
-      use.weight += use.weight % 2;
-}
-
 /// Latencies of the hops of a ring.
 class RingLatency {
  public:
@@ -459,12 +443,15 @@ void GroupGeometry::load_trees(const Fabric& fabric) {
   trees_ = find_tree_loads(fabric, {walks_, rails_, static_cast<std::uint32_t>(num_channels_),
                                     ring_links_, static_cast<std::uint32_t>(num_nodes_)});
   tree_links_ = std::exchange(trees_.halves, {});
-  round_up_wide_links(fabric, tree_links_);
-  const bool whole = std::all_of(tree_links_.begin(), tree_links_.end(),
-                                 [](const LinkWeight& use) { return use.weight % 2 == 0; });
+  // An odd load halves the unit flow, and so doubles the tree's share of a contended NIC. A link
+  // that limits nothing must not cause that, so its load is rounded up instead.
+  const bool whole = std::ranges::all_of(tree_links_, [&](const LinkWeight& use) {
+    return use.weight % 2 == 0 ||
+           (fabric.is_non_blocking() && fabric.links()[use.link].kind > LinkKind::kNicDown);
+  });
   halves_per_tree_unit_ = whole ? 2 : 1;
   const auto halves = static_cast<std::uint32_t>(halves_per_tree_unit_);
-  for (LinkWeight& use : tree_links_) use.weight /= halves;
+  for (LinkWeight& use : tree_links_) use.weight = (use.weight + halves - 1) / halves;
   nvls_links_ =
       merged(scaled(fabric, ring_links_, 2 / halves, 0), scaled(fabric, tree_links_, 0, 1));
   std::erase_if(nvls_links_, [](const LinkWeight& use) { return use.weight == 0; });

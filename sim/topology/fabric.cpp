@@ -2,6 +2,7 @@
 #include "sim/topology/fabric.h"
 
 #include <algorithm>
+#include <bit>
 #include <cmath>
 #include <numeric>
 
@@ -9,6 +10,7 @@
 #include "sim/topology/faults.h"
 #include "sim/topology/parts/sizing.h"
 #include "sim/topology/shapes/fabric_shape.h"
+#include "sim/topology/shapes/leaf_spine.h"
 
 namespace stepcast {
 namespace {
@@ -142,6 +144,23 @@ BytesPerSec nic_rate(const Node& node) {
   return node.gpudirect_rdma || node.nics == 0 ? rate : std::min(rate, nic_rate_through_host(node));
 }
 
+bool is_non_blocking(const Topology& topology) {
+  // PAT's rounds load an uplink like log2(nodes) / 2 GPUs, and more if the nodes are scattered.
+  constexpr std::int64_t kLeastGpusPerLeaf = std::bit_width(std::uint64_t{kMostNodes}) / 2;
+  const FabricSpec& fabric = topology.fabric;
+  const Node& node = topology.node;
+  if (!topology.node_groups.empty() || !topology.data_centers.empty() || !fabric.faults.empty() ||
+      !topology.place_of_node.empty() || topology.ranks_per_gpu > 1 ||
+      node.intra > IntraNode::kPcie || node.nics == 0)
+    return false;
+  if (fabric.kind == FabricKind::kSingleSwitch) return true;
+  return (fabric.kind == FabricKind::kRailOptimized || fabric.kind == FabricKind::kFatTree) &&
+         !fabric.hashed && fabric.oversubscription <= 1 && fabric.spine_oversubscription <= 1 &&
+         fabric.uplink_efficiency == 1 &&
+         LeafMap(fabric, node.installed_nics()).nics_per_leaf() >=
+             kLeastGpusPerLeaf * ((node.installed_nics() - 1) / node.installed_gpus() + 1);
+}
+
 Fabric::Fabric(const Topology& topology, std::int64_t num_gpus)
     : num_gpus_(num_gpus), generation_(topology.device.generation) {
   require_gpus(topology, num_gpus);
@@ -162,6 +181,7 @@ Fabric::Fabric(const Topology& topology, std::int64_t num_gpus)
       std::ranges::all_of(runs_, [&](const NodeRun& run) { return run.node == runs_[0].node; });
   if (!topology.data_centers.empty())
     for (std::int64_t i = 1; i < num_nodes_; ++i) spreads_evenly_ &= data_center_of(i) == site;
+  is_non_blocking_ = stepcast::is_non_blocking(topology);
   hashes_ = num_nodes_ > 1 && switches_->hashes();
   if (num_nodes_ > 1) add_links_between_switches();
   divide_into_stripes(nodes.groups, links_);

@@ -142,6 +142,7 @@ class Fabric {
   /// Whether alike flows load alike links alike: nothing hashes, and every pair of NICs is joined
   /// in the same way.
   bool spreads_evenly() const { return spreads_evenly_; }
+  bool is_non_blocking() const { return is_non_blocking_; }  ///< as its topology is
   /// Returns the cables that a link stands for, or nullptr unless flows are hashed onto several.
   const HashedCables* hashed_cables(LinkId link) const {
     return link < first_switch_link_ || hashed_cables_.empty()
@@ -238,6 +239,7 @@ class Fabric {
   LinkId first_switch_link_ = 0;  ///< the links between switches follow the last node
   bool has_latency_ = false;
   bool spreads_evenly_ = true;
+  bool is_non_blocking_ = false;
   bool hashes_ = false;
   std::vector<Link> links_;
   /// By link between switches; empty if none of them has hashed cables.
@@ -248,5 +250,8 @@ class Fabric {
 /// Returns the bandwidth that one NIC of `node` delivers: less than its line rate over sockets, or
 /// without GPUDirect RDMA.
 BytesPerSec nic_rate(const Node& node);
+
+/// Returns whether all nodes are equal, and the switches never limit a transfer between them.
+bool is_non_blocking(const Topology& topology);
 
 }  // namespace stepcast

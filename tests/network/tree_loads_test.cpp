@@ -57,6 +57,16 @@ TEST(TreeLoads, LeavesCarryEveryEdgeThatLeavesThem) {
   EXPECT_DOUBLE_EQ(group.tree_inter_bandwidth(), 2 * 25e9 / 6);
 }
 
+TEST(TreeLoads, LinksThatCanLimitKeepOddLoads) {
+  // 7 nodes, four on a leaf at 4 : 1. Seven of the two trees' edges join the leaves.
+  const Fabric thin(
+      with_fabric({.kind = FabricKind::kFatTree, .nodes_per_leaf = 4, .oversubscription = 4}), 56);
+  EXPECT_EQ(halves_on(thin, GroupGeometry(thin, gpus(7, 8)), LinkKind::kLeafUp), 7);
+  // The uplink of a leaf with one node carries what its NIC does.
+  const Fabric full(with_fabric({.kind = FabricKind::kFatTree, .nodes_per_leaf = 1}), 24);
+  EXPECT_EQ(halves_on(full, GroupGeometry(full, gpus(3, 8)), LinkKind::kLeafUp), 3);
+}
+
 TEST(TreeLoads, LargeGridsAreCountedAsSmallOnes) {
   // Walks go both ways: four halves for every ring's hop, where no chain has its ends.
   for (const std::vector<std::int64_t>& dims : {std::vector<std::int64_t>{4, 4, 4}, {8, 8, 16}}) {

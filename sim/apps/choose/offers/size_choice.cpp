@@ -13,7 +13,6 @@
 #include "sim/base/answer/figures.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/worker_pool.h"
-#include "sim/engine/tiles.h"
 #include "sim/predict/load/load_scenario.h"
 #include "sim/stepcast.h"
 

@@ -101,7 +101,7 @@ bool IdleNetwork::joins_replicas(Channel channel) const {
 IdleNetwork::Group& IdleNetwork::group_of(std::vector<std::uint32_t> ranks, bool exchanges) {
   const auto gpus = static_cast<std::uint32_t>(scenario_.topology.node.gpus);
   const auto [first, last] = std::ranges::minmax(ranks);
-  const bool ignores_places = is_non_blocking(scenario_.topology);
+  const bool ignores_places = fabric_.is_non_blocking();
   if (ignores_places || (scenario_.topology.node_groups.empty() && first / gpus == last / gpus))
     for (std::uint32_t& rank : ranks) rank -= first - first % gpus;
   std::vector<std::uint32_t> key = ranks;
