@@ -7,11 +7,11 @@
 #include <utility>
 
 #include "sim/engine/known_channels.h"
-#include "sim/engine/server_pace.h"
 #include "sim/predict/ecmp.h"
 #include "sim/predict/hardware.h"
 #include "sim/predict/programs.h"
 #include "sim/predict/recompute_to_fit.h"
+#include "sim/predict/server_pace.h"
 #include "sim/program/step_kinds.h"
 #include "sim/workload/recorded_step.h"
 

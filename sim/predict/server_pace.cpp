@@ -1,4 +1,4 @@
-#include "sim/engine/server_pace.h"
+#include "sim/predict/server_pace.h"
 
 #include <algorithm>
 
